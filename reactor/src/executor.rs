@@ -382,6 +382,11 @@ pub async fn yield_if_due() {
     }
 }
 
+/// The time for which the running task has held its core. Zero on a thread without a reactor.
+pub fn step_time() -> Duration {
+    Local::try_current().map_or(Duration::ZERO, |local| local.step_began.get().elapsed())
+}
+
 /// Lets the other ready tasks of its class run first.
 pub async fn yield_now() {
     let mut yielded = false;

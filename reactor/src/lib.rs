@@ -44,7 +44,8 @@ pub use self::budget::{Budget, Permit};
 pub use self::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
 pub use self::classes::Class;
 pub use self::executor::{
-    Label, Task, Thread, poll_before_sleep, run, run_in, spawn, spawn_in, spawn_thread, yield_if_due, yield_now,
+    Label, Task, Thread, poll_before_sleep, run, run_in, spawn, spawn_in, spawn_thread, step_time, yield_if_due,
+    yield_now,
 };
 pub use self::file::{File, SECTOR_MAX_BYTES, sector_bytes, try_lease};
 pub use self::histogram::Histogram;

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -73,4 +74,20 @@ pub struct Batch {
     pub topic: Arc<str>,
     pub rules: SchemaRules,
     pub records: Bytes,
+}
+
+/// The time that a core may spend on a request's batches whose decompressed size it cannot foresee.
+#[derive(Clone, Copy, Debug)]
+pub struct GlanceTime {
+    end: Instant,
+}
+
+impl GlanceTime {
+    pub fn begin() -> Self {
+        Self { end: Instant::now() + Duration::from_millis(10) }
+    }
+
+    pub fn is_over(self) -> bool {
+        Instant::now() >= self.end
+    }
 }

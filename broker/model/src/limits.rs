@@ -87,9 +87,13 @@ pub const TLS_HANDSHAKES_AT_ONCE_MAX: usize = 2;
 
 /// Produce requests of at least this size are recompressed on another thread if the topic sets a different codec.
 pub const RECOMPRESSION_APART_MIN_BYTES: usize = 4 * 1024;
+/// So is a batch of a smaller request that may decompress to more than this.
+pub const RECOMPRESSION_IN_PLACE_MAX_BYTES: usize = 128 * 1024;
+/// The budget for large windows and large decompressed batches is `thalweg.memory.bytes` divided by this.
+pub const DECOMPRESSION_SHARE: usize = 8;
 /// Concurrent offloaded recompressions per core.
 pub const RECOMPRESSIONS_AT_ONCE_MAX: usize = 2;
-/// Output that one offloaded recompression may hold.
+/// The output of one offloaded recompression may exceed its input by this much.
 pub const RECOMPRESSED_MAX_BYTES: usize = 8 * 1024 * 1024;
 
 /// Administrative requests per core that workers compute at once. Others are queued.

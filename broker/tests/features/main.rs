@@ -11,6 +11,7 @@ mod archived;
 mod cluster;
 mod compaction;
 mod console;
+mod decompression;
 mod deposed;
 mod expected;
 mod large_requests;

@@ -1,6 +1,6 @@
 //! Reads records in place, without allocating.
 
-use super::header::{BatchHeader, RecordError, TimestampType};
+use super::header::{BatchHeader, RecordError};
 use crate::types::{KafkaOffset, TimestampMs};
 use crate::wire::{Reader, WireError};
 
@@ -18,10 +18,7 @@ pub struct RecordRef<'a> {
 impl<'a> RecordRef<'a> {
     /// The producer's time, or the batch's with LogAppendTime.
     pub const fn timestamp(&self, batch: &BatchHeader) -> TimestampMs {
-        match batch.attributes.timestamp_type() {
-            TimestampType::LogAppendTime => batch.max_timestamp,
-            TimestampType::CreateTime => TimestampMs(batch.base_timestamp.0.wrapping_add(self.timestamp_delta)),
-        }
+        batch.timestamp_at(self.timestamp_delta)
     }
 
     /// The keys and values of the headers, up to the first malformed one.

@@ -5,44 +5,82 @@
 use bytes::Bytes;
 
 use super::builder::assemble;
-use super::compression::{Codec, Compression, compress};
-use super::header::{Attributes, BatchHeader, RecordError, TimestampType};
-use super::record::{HeaderRef, Record, put_record};
+use super::header::{Attributes, BatchHeader, RecordError};
+use super::rewrite::Rewriter;
+use super::scan::Prefix;
+use super::stream::{RecordOutline, STORED};
+use super::view::BatchView;
 use crate::types::TimestampMs;
 
-/// The batch with only these records, in its original codec. After `delete_horizon`, its tombstones or its transaction
-/// marker may be deleted (KIP-534).
+/// The records of a batch that stay, with one bit for each.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    bits: Vec<u8>,
+    seen: usize,
+    kept: i32,
+    first_timestamp: Option<TimestampMs>,
+    max_timestamp: Option<TimestampMs>,
+}
+
+impl Selection {
+    /// Notes the batch's next record.
+    #[inline]
+    pub fn note(&mut self, record: &RecordOutline, stays: bool) {
+        let bit = u8::from(stays) << (self.seen % 8);
+        match self.bits.get_mut(self.seen / 8) {
+            Some(byte) => *byte |= bit,
+            None => self.bits.push(bit),
+        }
+        self.seen += 1;
+
+        if stays {
+            self.kept += 1;
+            self.first_timestamp.get_or_insert(record.timestamp);
+            self.max_timestamp = self.max_timestamp.max(Some(record.timestamp));
+        }
+    }
+
+    /// The number of records that stay.
+    pub const fn kept(&self) -> i32 {
+        self.kept
+    }
+
+    fn has(&self, index: i32) -> bool {
+        let index = index.unsigned_abs() as usize;
+        self.bits.get(index / 8).is_some_and(|byte| (byte >> (index % 8)) & 1 == 1)
+    }
+}
+
+/// The batch with only the selected records, in its original codec. After `delete_horizon`, its tombstones or its
+/// transaction marker may be deleted (KIP-534). `pause` is awaited between the steps of the work.
 ///
 /// # Errors
-/// When the records do not fit a batch, or the header names no codec.
-pub fn retained_batch(
-    header: &BatchHeader,
-    records: &[Record],
+/// When no record is selected, or the batch is damaged.
+pub async fn retained_batch(
+    batch: &BatchView<'_>,
+    selection: &Selection,
     delete_horizon: Option<TimestampMs>,
+    pause: impl AsyncFn(),
 ) -> Result<Bytes, RecordError> {
-    let first = records.first().ok_or(RecordError::RecordCount { announced: 0, found: 0 })?;
+    let (Some(first_timestamp), Some(max_timestamp)) = (selection.first_timestamp, selection.max_timestamp) else {
+        return Err(RecordError::RecordCount { announced: 0, found: 0 });
+    };
+    let header = &batch.header;
     // The horizon replaces the base timestamp, so the records' timestamps become relative to it.
-    let base_timestamp = delete_horizon.unwrap_or(first.timestamp);
-    let mut body = Vec::with_capacity(header.size_bytes());
-    for record in records {
-        let headers: Vec<HeaderRef<'_>> =
-            record.headers.iter().map(|(key, value)| (key.as_ref(), value.as_deref())).collect();
-        let delta = record.timestamp.0.wrapping_sub(base_timestamp.0);
-        put_record(&mut body, delta, record.offset_delta, record.key.as_deref(), record.value.as_deref(), &headers)?;
+    let base_timestamp = delete_horizon.unwrap_or(first_timestamp);
+    let edit = |index: i32, record: &mut Prefix| {
+        record.timestamp_delta = header.timestamp_at(record.timestamp_delta).0.wrapping_sub(base_timestamp.0);
+        selection.has(index)
+    };
+
+    let mut rewriter = Rewriter::new(batch, STORED, usize::MAX)?;
+    while rewriter.step(edit)? {
+        pause().await;
     }
-    let codec = header.attributes.compression()?;
-    let body = match codec {
-        Compression::None => body,
-        _ => compress(Codec::from(codec), &body)?,
-    };
-    let newest = records.iter().map(|record| record.timestamp).max().unwrap_or(TimestampMs::NONE);
-    let max_timestamp = match header.attributes.timestamp_type() {
-        TimestampType::CreateTime => newest,
-        TimestampType::LogAppendTime => header.max_timestamp,
-    };
-    let records_count = i32::try_from(records.len()).map_err(|_| RecordError::TooLarge { size_bytes: body.len() })?;
+    let body = rewriter.finish()?;
+
     let attributes = header.attributes.with_delete_horizon(delete_horizon.is_some());
-    let header = BatchHeader { attributes, base_timestamp, max_timestamp, records_count, ..*header };
+    let header = BatchHeader { attributes, base_timestamp, max_timestamp, records_count: selection.kept, ..*header };
     assemble(header, &body).map(|(bytes, _)| bytes.freeze())
 }
 
@@ -68,7 +106,9 @@ pub fn emptied_batch(header: &BatchHeader) -> Result<Bytes, RecordError> {
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
-    use super::super::{BatchBuilder, BatchView};
+    use std::task::{Context, Poll, Waker};
+
+    use super::super::{BatchBuilder, Compression, Record, RecordStream};
     use super::*;
     use crate::types::{KafkaOffset, LeaderEpoch, ProducerEpoch, ProducerId};
 
@@ -83,7 +123,9 @@ mod tests {
         }
         for at in 0..5_u8 {
             let timestamp = TimestampMs(1000 - i64::from(at));
-            builder.push(timestamp, Some(&[at]), (at != 3).then_some(&[at, at]), &[(b"h", None)]).unwrap();
+            // A value spans several windows and steps.
+            let value = vec![at; 100_000];
+            builder.push(timestamp, Some(&[at]), (at != 3).then_some(&value[..]), &[(b"h", None)]).unwrap();
         }
         builder.build().unwrap().freeze()
     }
@@ -95,6 +137,19 @@ mod tests {
         view.records(1 << 20).unwrap().map(Result::unwrap).collect()
     }
 
+    fn retain(batch: &Bytes, stays: fn(i64) -> bool, horizon: Option<TimestampMs>) -> Result<Bytes, RecordError> {
+        let view = BatchView::first(batch)?;
+        let mut stream = RecordStream::new(&view)?;
+        let mut selection = Selection::default();
+        while let Some(record) = stream.read(|_| ())? {
+            selection.note(&record, stays(record.offset.0));
+        }
+
+        let retained = std::pin::pin!(retained_batch(&view, &selection, horizon, async || ()));
+        let Poll::Ready(retained) = retained.poll(&mut Context::from_waker(Waker::noop())) else { unreachable!() };
+        retained
+    }
+
     #[test]
     fn retained_records_are_what_they_were() {
         for codec in Compression::ALL {
@@ -103,7 +158,7 @@ mod tests {
                     let whole = batch(codec, append_time);
                     let before = BatchHeader::parse(&whole).unwrap();
                     let kept: Vec<Record> = records(&whole).into_iter().skip(1).step_by(2).collect();
-                    let after = retained_batch(&before, &kept, horizon).unwrap();
+                    let after = retain(&whole, |offset| offset % 2 == 1, horizon).unwrap();
                     assert_eq!(records(&after), kept, "{codec} {horizon:?}");
                     let header = BatchHeader::parse(&after).unwrap();
                     assert_eq!(header.attributes.has_delete_horizon(), horizon.is_some());
@@ -137,7 +192,6 @@ mod tests {
 
     #[test]
     fn a_batch_of_nothing_is_refused() {
-        let header = BatchHeader::parse(&batch(Compression::None, None)).unwrap();
-        assert!(retained_batch(&header, &[], None).is_err());
+        assert!(retain(&batch(Compression::None, None), |_| false, None).is_err());
     }
 }

@@ -22,6 +22,8 @@ pub enum RecordError {
     Decompress { codec: Compression, reason: String },
     #[error("{codec} data decompresses to more than {limit_bytes} bytes")]
     DecompressedTooLarge { codec: Compression, limit_bytes: usize },
+    #[error("the batch takes too much time or memory to decompress on a core")]
+    Interrupted,
     #[error("record {index} is damaged: {reason}")]
     BadRecord { index: i32, reason: &'static str },
     #[error("the batch announces {announced} records and holds {found}")]
@@ -143,6 +145,14 @@ pub struct BatchHeader {
 }
 
 impl BatchHeader {
+    /// A record's timestamp: the producer's time, or the batch's with LogAppendTime.
+    pub(super) const fn timestamp_at(&self, delta: i64) -> TimestampMs {
+        match self.attributes.timestamp_type() {
+            TimestampType::CreateTime => TimestampMs(self.base_timestamp.0.wrapping_add(delta)),
+            TimestampType::LogAppendTime => self.max_timestamp,
+        }
+    }
+
     /// Bytes of a header.
     pub const LEN: usize = at::RECORDS;
     /// The bytes that `batch_length` does not count: the base offset and the length itself.

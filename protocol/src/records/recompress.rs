@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, Read, Write};
 
-use super::compression::Compressor;
+use super::compression::{Compressor, read_buffered};
 use super::header::RecordError;
 
 /// A reader that also compresses the bytes that are consumed from it.
@@ -46,8 +46,6 @@ impl<R: BufRead> BufRead for Tee<R> {
 
 impl<R: BufRead> Read for Tee<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let count = self.fill_buf()?.read(out)?;
-        self.consume(count);
-        Ok(count)
+        read_buffered(self, out)
     }
 }

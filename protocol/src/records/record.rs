@@ -1,8 +1,11 @@
 //! The records after a batch's header.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
-use super::header::{BatchHeader, RecordError, TimestampType};
+use super::compression::Charge;
+use super::header::{BatchHeader, RecordError};
 use crate::types::{KafkaOffset, TimestampMs};
 use crate::wire::{Reader, WireError, put_varint, put_varlong, varint_len, varlong_len};
 
@@ -28,11 +31,13 @@ pub struct Records {
     position: usize,
     index: i32,
     ended: bool,
+    /// It pays for a large body. Records that outlive their iterator are the caller's to account for.
+    _charge: Option<Arc<Charge>>,
 }
 
 impl Records {
-    pub(super) const fn new(header: BatchHeader, body: Bytes) -> Self {
-        Self { header, body, position: 0, index: 0, ended: false }
+    pub(super) fn new(header: BatchHeader, body: Bytes, charge: Option<Charge>) -> Self {
+        Self { header, body, position: 0, index: 0, ended: false, _charge: charge.map(Arc::new) }
     }
 
     fn parse_next(&mut self) -> Result<Record, RecordError> {
@@ -95,10 +100,7 @@ impl Cursor<'_> {
         let key = self.nullable()?;
         let value = self.nullable()?;
         let headers = self.headers()?;
-        let timestamp = match batch.attributes.timestamp_type() {
-            TimestampType::CreateTime => TimestampMs(batch.base_timestamp.0.wrapping_add(timestamp_delta)),
-            TimestampType::LogAppendTime => batch.max_timestamp,
-        };
+        let timestamp = batch.timestamp_at(timestamp_delta);
         let offset = KafkaOffset(batch.base_offset.0.saturating_add(i64::from(offset_delta)));
         Ok(Record { offset_delta, offset, timestamp, key, value, headers })
     }

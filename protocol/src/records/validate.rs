@@ -5,25 +5,24 @@ use std::io::BufRead;
 
 use bytes::{Bytes, BytesMut};
 
-use super::builder::{BatchBuilder, assemble};
-use super::compression::{Codec, Compression, Compressor, Decompressor};
+use super::builder::assemble;
+use super::compression::{Codec, Compression, Compressor, Deadline, Decompressor, Terms};
 use super::header::{BatchHeader, RecordError, TimestampType};
 use super::recompress::Tee;
-use super::scan::{ScanError, Scanned, at_end, scan_record};
+use super::rewrite::Rewriter;
+use super::scan::{Prefix, Scanned, at_end, scan_record};
 use super::stamp::set_max_timestamp;
 use super::view::{BatchView, batches};
 use crate::error::ErrorCode;
 use crate::types::{KafkaOffset, TimestampMs};
 
 /// A batch may decompress to this multiple of its topic's largest batch. Kafka has no limit, but here a megabyte of
-/// compressed zeros would block a core's other partitions for seconds.
+/// compressed zeros would take a thread for seconds.
 const EXPANSION_MAX: usize = 64;
 /// Any batch may decompress to this size, whatever its topic's limit.
 const DECOMPRESSED_SIZE_FLOOR_BYTES: usize = 64 * 1024 * 1024;
-/// No batch may decompress to more, because compaction and lookups by time read it again.
+/// No batch may decompress to more, because the readers of whole batches must hold it.
 pub const DECOMPRESSED_SIZE_MAX_BYTES: usize = 256 * 1024 * 1024;
-/// The limit on a batch that must be rewritten, which is held decompressed meanwhile.
-const REWRITTEN_SIZE_MAX_BYTES: usize = 64 * 1024 * 1024;
 /// The limit on the headers of all records in a batch. A header of two bytes takes thirty times as much when decoded.
 const HEADERS_MAX: i64 = 1_000_000;
 /// The limit on the rejected records that a response names.
@@ -61,6 +60,18 @@ impl BatchRules {
     pub fn decompressed_size_max_bytes(&self) -> usize {
         let wanted = self.message_size_max_bytes.saturating_mul(EXPANSION_MAX);
         wanted.clamp(DECOMPRESSED_SIZE_FLOOR_BYTES, DECOMPRESSED_SIZE_MAX_BYTES)
+    }
+
+    /// The codec to which a batch of `source` is recompressed, if any.
+    pub fn target(&self, source: Compression) -> Option<Codec> {
+        match self.compression {
+            TopicCompression::Fixed(codec) if codec.compression != source => Some(codec),
+            TopicCompression::Fixed(_) | TopicCompression::Producer => None,
+        }
+    }
+
+    const fn body_size_max_bytes(&self) -> usize {
+        self.message_size_max_bytes.saturating_sub(BatchHeader::LEN)
     }
 }
 
@@ -107,6 +118,7 @@ impl From<RecordError> for ProduceRejection {
             // Kafka fails the whole request with UNKNOWN_SERVER_ERROR over a number that names no codec.
             RecordError::UnknownCompression { .. } => ErrorCode::UnsupportedCompressionType,
             RecordError::TooLarge { .. } => ErrorCode::MessageTooLarge,
+            RecordError::Interrupted => ErrorCode::RequestTimedOut,
             // The CRC is right, so sending the same bytes again cannot help: not CORRUPT_MESSAGE, which is retriable.
             RecordError::UnsupportedMagic { .. }
             | RecordError::Decompress { .. }
@@ -142,19 +154,30 @@ pub fn validate_produced(
     rules: &BatchRules,
     now: TimestampMs,
 ) -> Result<ValidBatch, ProduceRejection> {
+    validate_until(records, rules, now, None)
+}
+
+/// Like [`validate_produced`], for a batch that may be too heavy for a core.
+///
+/// # Errors
+/// Also REQUEST_TIMED_OUT, if it misses the deadline.
+pub fn validate_until(
+    records: &Bytes,
+    rules: &BatchRules,
+    now: TimestampMs,
+    deadline: Deadline<'_>,
+) -> Result<ValidBatch, ProduceRejection> {
     let view = single_batch(records)?;
     check_batch(&view, rules)?;
     let source = view.header.attributes.compression()?;
-    let target = match rules.compression {
-        TopicCompression::Fixed(codec) if codec.compression != source => Some(codec),
-        TopicCompression::Fixed(_) | TopicCompression::Producer => None,
-    };
+    let terms = Terms { deadline, ..Terms::up_to(rules.decompressed_size_max_bytes()) };
 
     let mut walk = Walk::new(&view.header, rules, now);
-    let recompressed = walk.run(&view, source, target)?;
+    let recompressed = walk.run(&view, source, terms)?;
     walk.reject_refused()?;
     if walk.offsets_wrong {
-        return validate_produced(&rewritten(&view, source)?, rules, now);
+        let renumbered = renumbered(&view, rules, terms).map_err(|error| reject_rewritten(error, rules))?;
+        return validate_until(&renumbered, rules, now, deadline);
     }
 
     let (mut bytes, mut header) = match recompressed {
@@ -268,33 +291,26 @@ impl<'a> Walk<'a> {
         &mut self,
         view: &BatchView<'_>,
         source: Compression,
-        target: Option<Codec>,
+        terms: Terms<'_>,
     ) -> Result<Option<(Codec, Vec<u8>)>, ProduceRejection> {
+        let target = self.rules.target(source);
         // The plain case, in a copy of this code without dynamic dispatch.
-        if source == Compression::None && target.is_none() {
+        if source == Compression::None && target.is_none() && terms.deadline.is_none() {
             let mut body = view.body();
             self.records(&mut body, |error| RecordError::Decompress { codec: source, reason: error.to_string() })?;
             return Ok(None);
         }
-        let mut reader = Decompressor::new(source, view.body(), self.rules.decompressed_size_max_bytes())?;
+        let mut reader = Decompressor::new(source, view.body(), terms)?;
         let explain = reader.explain();
         let Some(target) = target else {
             self.records(&mut reader, explain)?;
             return Ok(None);
         };
-        let out_limit = self.rules.message_size_max_bytes.saturating_sub(BatchHeader::LEN);
-        let compressor = Compressor::new(target, Vec::new(), out_limit)?;
+        let compressor = Compressor::new(target, Vec::new(), self.rules.body_size_max_bytes())?;
         let mut tee = Tee::new(reader, compressor);
         self.records(&mut tee, explain)?;
-        match tee.finish() {
-            Ok(body) => Ok(Some((target, body))),
-            Err(RecordError::DecompressedTooLarge { .. }) => {
-                let limit = self.rules.message_size_max_bytes;
-                let message = format!("the recompressed record batch exceeds max.message.bytes={limit}");
-                Err(ProduceRejection::new(ErrorCode::MessageTooLarge, message))
-            }
-            Err(error) => Err(error.into()),
-        }
+        let body = tee.finish().map_err(|error| reject_rewritten(error, self.rules))?;
+        Ok(Some((target, body)))
     }
 
     fn records<R: BufRead>(
@@ -304,22 +320,12 @@ impl<'a> Walk<'a> {
     ) -> Result<(), RecordError> {
         let mut headers = 0;
         for index in 0..self.header.records_count {
-            match scan_record(reader) {
-                Ok(record) => {
-                    headers += i64::from(record.headers);
-                    if headers > HEADERS_MAX {
-                        return Err(RecordError::BadRecord {
-                            index,
-                            reason: "its batch has more than a million headers",
-                        });
-                    }
-                    self.record(index, record);
-                }
-                Err(ScanError::Bad(reason)) => {
-                    return Err(RecordError::BadRecord { index, reason });
-                }
-                Err(ScanError::Read(error)) => return Err(explain(&error)),
+            let record = scan_record(reader, |_| ()).map_err(|error| error.at(index, &explain))?;
+            headers += i64::from(record.headers);
+            if headers > HEADERS_MAX {
+                return Err(RecordError::BadRecord { index, reason: "its batch has more than a million headers" });
             }
+            self.record(index, record);
         }
         if !at_end(reader).map_err(|error| explain(&error))? {
             let announced = self.header.records_count;
@@ -329,10 +335,7 @@ impl<'a> Walk<'a> {
     }
 
     fn record(&mut self, index: i32, record: Scanned) {
-        let timestamp = match self.header.attributes.timestamp_type() {
-            TimestampType::CreateTime => TimestampMs(self.header.base_timestamp.0.wrapping_add(record.timestamp_delta)),
-            TimestampType::LogAppendTime => self.header.max_timestamp,
-        };
+        let timestamp = self.header.timestamp_at(record.timestamp_delta);
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.offsets_wrong |= record.offset_delta != index;
         let limit = self.rules.record_size_max_bytes;
@@ -383,18 +386,22 @@ impl<'a> Walk<'a> {
 
 /// The same records with consecutive offsets. Kafka also rewrites such batches of old clients instead of refusing them
 /// (`validateMessagesAndAssignOffsetsCompressed`).
-fn rewritten(view: &BatchView<'_>, codec: Compression) -> Result<Bytes, ProduceRejection> {
-    let header = &view.header;
-    let mut builder = BatchBuilder::new().with_compression(codec).with_producer(
-        header.producer_id,
-        header.producer_epoch,
-        header.base_sequence,
-    );
-    if header.attributes.is_transactional() {
-        builder = builder.transactional();
+fn renumbered<'a>(view: &BatchView<'a>, rules: &BatchRules, terms: Terms<'a>) -> Result<Bytes, RecordError> {
+    let renumber = |index: i32, record: &mut Prefix| {
+        record.offset_delta = index;
+        true
+    };
+    let mut rewriter = Rewriter::new(view, terms, rules.body_size_max_bytes())?;
+    while rewriter.step(renumber)? {}
+    assemble(view.header, &rewriter.finish()?).map(|(bytes, _)| bytes.freeze())
+}
+
+/// The rejection for an error of the compressor, whose limit is `max.message.bytes`.
+fn reject_rewritten(error: RecordError, rules: &BatchRules) -> ProduceRejection {
+    if !matches!(error, RecordError::DecompressedTooLarge { .. }) {
+        return error.into();
     }
-    for record in view.records(REWRITTEN_SIZE_MAX_BYTES)? {
-        builder.push_record(&record?)?;
-    }
-    Ok(builder.build()?.freeze())
+    let limit = rules.message_size_max_bytes;
+    let message = format!("the recompressed record batch exceeds max.message.bytes={limit}");
+    ProduceRejection::new(ErrorCode::MessageTooLarge, message)
 }

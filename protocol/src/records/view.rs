@@ -1,13 +1,14 @@
 //! Views of batches in a produce request, a segment or a fetch response.
 
 use std::borrow::Cow;
+use std::ops::Deref;
 
 use bytes::Bytes;
 
-use super::header::{BatchHeader, RecordError};
+use super::compression::{self, Charge, Compression, Deadline};
+use super::header::{BatchHeader, RecordError, at};
 use super::record::Records;
 use super::stamp::compute_crc;
-use super::{compression, header::at};
 
 /// One batch within borrowed bytes.
 #[derive(Clone, Copy, Debug)]
@@ -46,37 +47,57 @@ impl<'a> BatchView<'a> {
         self.bytes.get(at::RECORDS..).unwrap_or_default()
     }
 
-    /// A copy of the records, decompressed to at most `limit_bytes`.
+    /// Whether a core may read all records in one step. An unknown codec fails at once.
+    pub fn is_light(&self) -> bool {
+        self.header.attributes.compression().ok().is_none_or(|codec| compression::is_light(codec, self.body()))
+    }
+
+    /// A copy of the records, decompressed to at most `limit_bytes`. It can wait, as [`Self::decompressed`] does.
     ///
     /// # Errors
     /// When they cannot be decompressed; damaged records are found by the iterator.
     pub fn records(&self, limit_bytes: usize) -> Result<Records, RecordError> {
-        let body = self.decompressed(limit_bytes)?;
-        Ok(Records::new(self.header, Bytes::from(body.into_owned())))
-    }
-
-    /// Like [`Self::records`], for the first batch in `bytes`. Uncompressed records share those bytes, and keep them in memory.
-    ///
-    /// # Errors
-    /// As [`Self::first`] and [`Self::decompressed`].
-    pub fn shared_records(bytes: &'a Bytes, limit_bytes: usize) -> Result<Records, RecordError> {
-        let view = Self::first(bytes)?;
-        let body = match view.decompressed(limit_bytes)? {
-            Cow::Borrowed(body) => bytes.slice_ref(body),
-            Cow::Owned(body) => body.into(),
-        };
-        Ok(Records::new(view.header, body))
+        let Body { bytes, charge } = self.decompressed(limit_bytes)?;
+        Ok(Records::new(self.header, Bytes::from(bytes.into_owned()), charge))
     }
 
     /// The body, decompressed to at most `limit_bytes`. An uncompressed body is borrowed.
     ///
+    /// In a node, a large body waits for the budget. The thread must drop it before it awaits anything, or decompresses
+    /// another.
+    ///
     /// # Errors
     /// When it cannot be decompressed.
-    pub fn decompressed(&self, limit_bytes: usize) -> Result<Cow<'a, [u8]>, RecordError> {
-        Ok(match self.header.attributes.compression()? {
-            compression::Compression::None => Cow::Borrowed(self.body()),
-            codec => Cow::Owned(compression::decompress(codec, self.body(), limit_bytes)?),
-        })
+    pub fn decompressed(&self, limit_bytes: usize) -> Result<Body<'a>, RecordError> {
+        let codec = self.header.attributes.compression()?;
+        if codec == Compression::None {
+            return Ok(Body { bytes: Cow::Borrowed(self.body()), charge: None });
+        }
+        let (bytes, charge) = compression::decompress_charged(codec, self.body(), limit_bytes)?;
+        Ok(Body { bytes: Cow::Owned(bytes), charge })
+    }
+
+    /// The decompressed body, for a core. `None` if it is damaged, exceeds `limit_bytes`, or misses the deadline.
+    pub fn glance(&self, limit_bytes: usize, deadline: Deadline<'_>) -> Option<Cow<'a, [u8]>> {
+        match self.header.attributes.compression().ok()? {
+            Compression::None => (self.body().len() <= limit_bytes).then_some(Cow::Borrowed(self.body())),
+            codec => compression::decompress_until(codec, self.body(), limit_bytes, deadline).ok().map(Cow::Owned),
+        }
+    }
+}
+
+/// The decompressed bytes after a batch's header.
+#[derive(Debug)]
+pub struct Body<'a> {
+    bytes: Cow<'a, [u8]>,
+    charge: Option<Charge>,
+}
+
+impl Deref for Body<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes
     }
 }
 

@@ -31,6 +31,7 @@ mod queue;
 mod sectors;
 mod shrink;
 pub mod sim;
+mod worker;
 
 pub use self::backlog::Backlog;
 pub use self::canary::Canary;
@@ -39,7 +40,8 @@ pub use self::direct::{direct_disk, metered_disk};
 pub use self::links::{HostLinks, Links, Lock};
 pub use self::meter::{DriveMeter, DriveUsage};
 pub use self::planted::PlantedBug;
-pub(crate) use thalweg_reactor::yield_now;
+pub(crate) use self::worker::on_worker;
+pub(crate) use thalweg_reactor::{step_time, yield_now};
 
 /// Alignment of the positions and lengths of writes, on any drive. Also the unit in which a write can be torn.
 pub const BLOCK_SIZE_BYTES: usize = thalweg_reactor::ALIGNMENT_BYTES;

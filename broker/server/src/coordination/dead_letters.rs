@@ -18,7 +18,7 @@ use thalweg_model::metadata::{Topic, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
-use thalweg_reactor::sleep;
+use thalweg_reactor::{sleep, unblock};
 use thalweg_replica::errors;
 use thalweg_replica::shards::share_partitions::Hosted;
 use thalweg_storage::StorageError;
@@ -125,8 +125,14 @@ impl Core {
             Some(next) => self.read_given_up(hosted, next).await?,
             None => None,
         };
-        let copies = chunks.as_ref().map(|(chunks, until)| Copies { chunks, until: *until });
-        let round = letters.round(copies, size_max_bytes, self.wall_clock());
+        let round = match chunks {
+            // Copies need their batches decompressed, which can take long and wait for memory.
+            Some((chunks, until)) => {
+                let (letters, now) = (letters.clone(), self.wall_clock());
+                unblock(move || letters.round(Some(Copies { chunks: &chunks, until }), size_max_bytes, now)).await
+            }
+            None => letters.round(None, size_max_bytes, self.wall_clock()),
+        };
         let round = round.map_err(|_| Undelivered::Failed(ErrorCode::MessageTooLarge))?;
         let appended = own::append(self, &queue, index, round.batch.clone()).await;
         appended.map(|()| round).map_err(Undelivered::Failed)

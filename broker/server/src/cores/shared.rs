@@ -16,10 +16,12 @@ use thalweg_cluster::{ClusterFigures, Concerns, LocalNode, OldPeer};
 use thalweg_host::Encryption;
 use thalweg_model::config::{Config, Ignored};
 use thalweg_model::lending::Slots;
+use thalweg_model::limits::DECOMPRESSION_SHARE;
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::quota::accounts::Accounts;
 use thalweg_model::quota::connections::ConnectionRates;
 use thalweg_model::state_memory::StateMemory;
+use thalweg_protocol::records::compression::set_memory_budget;
 use thalweg_replica::replication::forgetting::Witness;
 use thalweg_storage::log::{CacheShare, NodePools};
 use thalweg_storage::store::LostCores;
@@ -189,6 +191,7 @@ impl Deref for Shared {
 impl Shared {
     /// The state at startup, before the node serves.
     pub fn new(config: Config, identity: &Identity, tls: tls::Listeners, node_secrets: Option<NodeSecrets>) -> Self {
+        set_memory_budget(config.memory_bytes / DECOMPRESSION_SHARE);
         let node = Arc::new(LocalNode {
             cores: config.cores,
             cluster: identity.cluster.clone().map_or_else(OnceLock::new, OnceLock::from),

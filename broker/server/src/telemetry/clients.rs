@@ -7,8 +7,9 @@ use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::client_metrics::{INTERVAL_MS_DEFAULT, Property, Subscription};
 use thalweg_model::limits::{TELEMETRY_CLIENTS_MAX, TELEMETRY_SERIES_MAX};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::Compression;
-use thalweg_protocol::records::compression::decompress;
+use thalweg_protocol::records::compression::{decompress_until, is_light};
+use thalweg_protocol::records::{Compression, RecordError};
+use thalweg_service::hooks::GlanceTime;
 use uuid::Uuid;
 
 use super::otlp;
@@ -286,12 +287,22 @@ impl Client {
         let limit_bytes = push.size_max_bytes.saturating_mul(EXPANSION_MAX);
         let bytes = match compression(push.compression)? {
             Compression::None => Cow::Borrowed(push.metrics),
-            codec => decompress(codec, push.metrics, limit_bytes).map_err(|_| ErrorCode::InvalidRecord)?.into(),
+            codec => decompress(codec, push.metrics, limit_bytes)?.into(),
         };
         let data = otlp::read(&bytes).map_err(|_| ErrorCode::InvalidRecord)?;
         self.series.take(data, &self.wanted, room);
         Ok(())
     }
+}
+
+/// A push that would hold the core gets an error after which the client pushes again.
+fn decompress(codec: Compression, metrics: &[u8], limit_bytes: usize) -> Result<Vec<u8>, ErrorCode> {
+    let glance = (!is_light(codec, metrics)).then(GlanceTime::begin);
+    let is_late = || glance.is_some_and(GlanceTime::is_over);
+    decompress_until(codec, metrics, limit_bytes, Some(&is_late)).map_err(|error| match error {
+        RecordError::Interrupted => ErrorCode::ThrottlingQuotaExceeded,
+        _ => ErrorCode::InvalidRecord,
+    })
 }
 
 /// `CompressionType.forId`

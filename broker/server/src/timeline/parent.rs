@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use thalweg_protocol::records::{BatchView, RecordRefs};
+use thalweg_service::hooks::GlanceTime;
 
 /// One request joins this many traces at most.
 const PARENTS_MAX: usize = 8;
@@ -32,8 +33,9 @@ impl Parent {
 /// The first sampled parent of each trace in these batches, which need not be valid.
 pub(crate) fn find_parents<'a>(batches: impl Iterator<Item = &'a Bytes>) -> Vec<Parent> {
     let (mut parents, mut left_bytes) = (Vec::<Parent>::new(), SEARCHED_MAX_BYTES);
+    let glance = GlanceTime::begin();
     for batch in batches.filter_map(|bytes| BatchView::first(bytes).ok()) {
-        let Some(body) = batch.decompressed(left_bytes).ok().filter(|body| body.len() <= left_bytes) else { break };
+        let Some(body) = batch.glance(left_bytes, Some(&|| glance.is_over())) else { break };
         left_bytes -= body.len();
         let records = RecordRefs::new(&batch.header, &body).flatten();
         for parent in records.filter_map(|record| Parent::parse(record.header(b"traceparent")?)) {

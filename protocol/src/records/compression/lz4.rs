@@ -3,13 +3,14 @@
 //!
 //! The wrong header checksum of Kafka before 0.10 (KAFKA-3160) goes with message formats 0 and 1 only.
 
-use std::io::{self, BufRead, Write};
+use std::io::{self, BufRead, Read, Write};
 
 use lz4::liblz4::{BlockChecksum, ContentChecksum};
 use lz4::{BlockMode as HighBlockMode, BlockSize as HighBlockSize, EncoderBuilder};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
 use super::lz4_blocks::BlockReader;
+use super::read_buffered;
 
 const MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
 /// The flag byte after the magic has the version (two bits, 01) and block independence.
@@ -17,8 +18,8 @@ const VERSION_MASK: u8 = 0xc0;
 const VERSION_1: u8 = 0x40;
 const BLOCKS_INDEPENDENT: u8 = 0x20;
 
-pub(super) fn reader<'a>(compressed: &'a [u8]) -> io::Result<Box<dyn BufRead + 'a>> {
-    if let Some(blocks) = BlockReader::of_usual_frame(compressed) {
+pub(super) fn reader<'a>(compressed: &'a [u8], is_lenient: bool) -> io::Result<Box<dyn BufRead + 'a>> {
+    if let Some(blocks) = BlockReader::of_usual_frame(compressed, is_lenient) {
         return Ok(Box::new(blocks));
     }
 
@@ -34,7 +35,32 @@ pub(super) fn reader<'a>(compressed: &'a [u8]) -> io::Result<Box<dyn BufRead + '
             "the blocks of its LZ4 frame depend on each other, which Kafka's clients cannot read",
         ));
     }
-    Ok(Box::new(FrameDecoder::new(compressed)))
+    let frames = FrameDecoder::new(compressed);
+    if is_lenient { Ok(Box::new(Lenient(frames))) } else { Ok(Box::new(frames)) }
+}
+
+/// Continues after an empty block, and with the next frame.
+struct Lenient<'a>(FrameDecoder<&'a [u8]>);
+
+impl BufRead for Lenient<'_> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        while self.0.fill_buf()?.is_empty() {
+            if self.0.get_ref().is_empty() {
+                return Ok(&[]);
+            }
+        }
+        self.0.fill_buf()
+    }
+
+    fn consume(&mut self, count: usize) {
+        self.0.consume(count);
+    }
+}
+
+impl Read for Lenient<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        read_buffered(self, out)
+    }
 }
 
 /// Kafka's default level, which stands for the fast mode (`Lz4BlockOutputStream`).
@@ -98,8 +124,6 @@ impl<W: Write> Write for Writer<W> {
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
-    use std::io::Read as _;
-
     use super::*;
 
     fn compressed(level: Option<i32>, bytes: &[u8]) -> Vec<u8> {
@@ -132,7 +156,7 @@ mod tests {
                     "the frame of Kafka's producer"
                 );
                 let mut read = Vec::new();
-                reader(&bytes).unwrap().read_to_end(&mut read).unwrap();
+                reader(&bytes, false).unwrap().read_to_end(&mut read).unwrap();
                 assert!(read == text, "{level:?}");
                 bytes.len()
             })

@@ -5,6 +5,9 @@ use std::cell::Cell;
 use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
+use super::footprint::Footprint;
+use super::read_buffered;
+
 /// The magic; independent blocks without checksums; 64 KiB; the header's checksum.
 const HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
 const END_MARK: [u8; 4] = [0; 4];
@@ -21,6 +24,7 @@ pub(super) struct BlockReader<'a> {
     /// It holds earlier batches' bytes outside `unread`.
     window: Vec<u8>,
     unread: Range<usize>,
+    is_lenient: bool,
 }
 
 /// Ends at the end mark, or before an invalid length.
@@ -62,28 +66,41 @@ impl Block<'_> {
     }
 }
 
-impl<'a> BlockReader<'a> {
+impl<'a> Blocks<'a> {
     /// `None` unless the input is exactly one such frame.
-    pub(super) fn of_usual_frame(frame: &'a [u8]) -> Option<Self> {
-        let blocks = Blocks { rest: frame.strip_prefix(&HEADER)? };
+    fn of_usual_frame(frame: &'a [u8]) -> Option<Self> {
+        let blocks = Self { rest: frame.strip_prefix(&HEADER)? };
         let mut walked = blocks.clone();
         while walked.next().is_some() {}
-        if walked.rest != END_MARK {
-            return None;
-        }
+        (walked.rest == END_MARK).then_some(blocks)
+    }
+}
 
+/// `None` for any other frame.
+pub(super) fn footprint(frame: &[u8]) -> Option<Footprint> {
+    let output_bytes = Blocks::of_usual_frame(frame)?.count().saturating_mul(BLOCK_MAX_BYTES);
+    Some(Footprint { output_bytes, window_bytes: BLOCK_MAX_BYTES })
+}
+
+impl<'a> BlockReader<'a> {
+    /// `None` for any other frame. A lenient reader continues after an empty block.
+    pub(super) fn of_usual_frame(frame: &'a [u8], is_lenient: bool) -> Option<Self> {
+        let blocks = Blocks::of_usual_frame(frame)?;
         let mut window = KEPT.take();
         window.resize(BLOCK_MAX_BYTES, 0);
-        Some(Self { blocks, window, unread: 0..0 })
+        Some(Self { blocks, window, unread: 0..0, is_lenient })
     }
 }
 
 impl BufRead for BlockReader<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if self.unread.is_empty()
+        while self.unread.is_empty()
             && let Some(block) = self.blocks.next()
         {
             self.unread = 0..block.decompress_into(&mut self.window)?;
+            if !self.is_lenient {
+                break;
+            }
         }
         Ok(self.window.get(self.unread.clone()).unwrap_or_default())
     }
@@ -95,9 +112,7 @@ impl BufRead for BlockReader<'_> {
 
 impl Read for BlockReader<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let count = self.fill_buf()?.read(out)?;
-        self.consume(count);
-        Ok(count)
+        read_buffered(self, out)
     }
 }
 
@@ -114,7 +129,7 @@ mod tests {
     use lz4_flex::frame::FrameDecoder;
 
     use super::*;
-    use crate::records::compression::{Compression, Decompressor, compress};
+    use crate::records::compression::{Compression, Decompressor, Terms, compress};
 
     fn read_all(mut reader: impl Read) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
@@ -123,7 +138,7 @@ mod tests {
 
     fn read_after(leftover: u8, frame: &[u8]) -> Option<Vec<u8>> {
         KEPT.set(vec![leftover; BLOCK_MAX_BYTES]);
-        read_all(BlockReader::of_usual_frame(frame).unwrap())
+        read_all(BlockReader::of_usual_frame(frame, false).unwrap())
     }
 
     #[test]
@@ -134,18 +149,21 @@ mod tests {
         assert!(read_after(0, &frame) == Some(bytes));
 
         for unusual in [&frame[..frame.len() - 4], &frame[..999], &frame.repeat(2)] {
-            assert!(BlockReader::of_usual_frame(unusual).is_none());
+            assert!(BlockReader::of_usual_frame(unusual, false).is_none());
         }
     }
 
     #[test]
-    fn validation_reads_no_further_than_compaction() {
+    fn only_a_lenient_reader_continues_after_an_empty_block_or_frame() {
         let frame = compress(Compression::Lz4.into(), b"records").unwrap();
         let after_empty_block = [&HEADER[..], &[1, 0, 0, 0, 0], &frame[HEADER.len()..]].concat();
         let after_empty_frame = [&HEADER[..], &END_MARK, &frame].concat();
         for input in [after_empty_block, after_empty_frame] {
-            let mut reader = Decompressor::new(Compression::Lz4, &input, 99).unwrap();
+            let mut reader = Decompressor::new(Compression::Lz4, &input, Terms::up_to(99)).unwrap();
             assert_eq!([(); 2].map(|()| reader.fill_buf().unwrap().len()), [0, 0]);
+
+            let lenient = Decompressor::new(Compression::Lz4, &input, Terms { is_lenient: true, ..Terms::up_to(99) });
+            assert_eq!(read_all(lenient.unwrap()).unwrap(), b"records");
         }
     }
 

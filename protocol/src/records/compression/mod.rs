@@ -1,20 +1,37 @@
 //! Kafka's four codecs, in the framings that clients use.
 //!
-//! Decompression streams through a fixed window and stops at a limit of output, which bounds the memory and time that a
-//! decompression bomb takes.
+//! Decompression streams through the codec's window, and stops at a limit of output. A core decompresses only
+//! [light](is_light) bytes, or works against a [`Deadline`]. Other threads wait for the process's
+//! [budget](set_memory_budget) before they hold a large window or a large batch (docs/adr/0076-decompression.md).
 
+mod budget;
+mod decompressor;
+mod footprint;
 mod lz4;
 mod lz4_blocks;
 mod snappy;
 mod zstd_reader;
 
 use std::fmt;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, Write};
 
+use zstd::stream::raw::CParameter;
+
+pub(super) use self::budget::Charge;
+use self::budget::UNCHARGED_MAX_BYTES;
+pub use self::budget::set_memory_budget;
+pub use self::decompressor::Deadline;
+pub(super) use self::decompressor::{Decompressor, Terms, read_buffered};
+use self::footprint::Footprint;
 use super::header::RecordError;
 
-/// The read buffer of codecs that have none of their own.
-const WINDOW_SIZE_BYTES: usize = 16 * 1024;
+/// A core decompresses and scans this much within about 10 ms.
+const LIGHT_MAX_BYTES: usize = 4 << 20;
+/// From this level on, zstd's own choice of tables takes between 15 and 800 MiB.
+const ZSTD_LARGE_LEVEL_MIN: i32 = 9;
+/// A window of 2 MiB, and tables of 4 MiB each.
+const ZSTD_LARGE_LEVEL_CAPS: [CParameter; 3] =
+    [CParameter::WindowLog(21), CParameter::HashLog(20), CParameter::ChainLog(20)];
 
 /// How the records of a batch are compressed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash)]
@@ -95,94 +112,74 @@ impl From<Compression> for Codec {
     }
 }
 
-/// Reads decompressed bytes, and fails once they are more than the limit.
-pub(super) struct Decompressor<'a> {
-    inner: Box<dyn BufRead + 'a>,
-    codec: Compression,
-    limit_bytes: usize,
-    left_bytes: usize,
-    /// LZ4's decoders also report an end at an empty block, and between frames. All readers must stop at the same one.
-    has_ended: bool,
-}
-
-/// Marks an [`io::Error`] as "more output than allowed".
-#[derive(Debug)]
-struct LimitReached;
-
-impl fmt::Display for LimitReached {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("too much output")
-    }
-}
-
-impl std::error::Error for LimitReached {}
-
-impl<'a> Decompressor<'a> {
-    pub(super) fn new(codec: Compression, compressed: &'a [u8], limit_bytes: usize) -> Result<Self, RecordError> {
-        let inner: io::Result<Box<dyn BufRead + 'a>> = match codec {
-            Compression::None => Ok(Box::new(compressed)),
-            Compression::Gzip => Ok(windowed(flate2::bufread::MultiGzDecoder::new(compressed))),
-            Compression::Snappy => snappy::reader(compressed, limit_bytes),
-            Compression::Lz4 => lz4::reader(compressed),
-            Compression::Zstd => zstd_reader::ZstdReader::new(compressed).map(windowed),
-        };
-        let inner = inner.map_err(|error| decompress_error(codec, limit_bytes, &error))?;
-        Ok(Self { inner, codec, limit_bytes, left_bytes: limit_bytes, has_ended: false })
-    }
-
-    /// Converts a read error.
-    pub(super) fn explain(&self) -> impl Fn(&io::Error) -> RecordError + use<> {
-        let (codec, limit_bytes) = (self.codec, self.limit_bytes);
-        move |error| decompress_error(codec, limit_bytes, error)
-    }
-}
-
-fn windowed<'a, R: Read + 'a>(reader: R) -> Box<dyn BufRead + 'a> {
-    Box::new(BufReader::with_capacity(WINDOW_SIZE_BYTES, reader))
+/// Marks an [`io::Error`] that is no fault of the bytes.
+#[derive(Debug, thiserror::Error)]
+enum Stop {
+    #[error("too much output")]
+    Limit,
+    #[error("the deadline has passed")]
+    Deadline,
 }
 
 fn decompress_error(codec: Compression, limit_bytes: usize, error: &io::Error) -> RecordError {
-    if error.get_ref().is_some_and(|inner| inner.is::<LimitReached>()) {
-        return RecordError::DecompressedTooLarge { codec, limit_bytes };
-    }
-    RecordError::Decompress { codec, reason: error.to_string() }
-}
-
-impl BufRead for Decompressor<'_> {
-    fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        let available = if self.has_ended { &[] } else { self.inner.fill_buf()? };
-        self.has_ended = available.is_empty();
-        if self.left_bytes == 0 && !available.is_empty() {
-            return Err(io::Error::other(LimitReached));
-        }
-        let allowed = available.len().min(self.left_bytes);
-        Ok(available.get(..allowed).unwrap_or_default())
-    }
-
-    fn consume(&mut self, count: usize) {
-        self.left_bytes = self.left_bytes.saturating_sub(count);
-        self.inner.consume(count);
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<Stop>()) {
+        Some(Stop::Limit) => RecordError::DecompressedTooLarge { codec, limit_bytes },
+        Some(Stop::Deadline) => RecordError::Interrupted,
+        None => RecordError::Decompress { codec, reason: error.to_string() },
     }
 }
 
-impl Read for Decompressor<'_> {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let count = self.fill_buf()?.read(out)?;
-        self.consume(count);
-        Ok(count)
-    }
+/// An upper bound on the decompressed size, from the codec's framing alone.
+pub fn decompressed_bound_bytes(codec: Compression, compressed: &[u8]) -> usize {
+    Footprint::of(codec, compressed).output_bytes
 }
 
-/// The decompressed bytes.
+/// Whether a core may decompress and scan these bytes in one step. They then need none of the budget.
+pub fn is_light(codec: Compression, compressed: &[u8]) -> bool {
+    compressed.len() <= LIGHT_MAX_BYTES && decompressed_bound_bytes(codec, compressed) <= LIGHT_MAX_BYTES
+}
+
+/// The decompressed bytes. The caller accounts for their memory.
 ///
 /// # Errors
 /// If the bytes are invalid for the codec, or decompress to more than `limit_bytes`.
 pub fn decompress(codec: Compression, compressed: &[u8], limit_bytes: usize) -> Result<Vec<u8>, RecordError> {
-    let mut reader = Decompressor::new(codec, compressed, limit_bytes)?;
-    let explain = reader.explain();
+    decompress_until(codec, compressed, limit_bytes, None)
+}
+
+/// Like [`decompress`], for a core.
+///
+/// # Errors
+/// Also [`RecordError::Interrupted`].
+pub fn decompress_until(
+    codec: Compression,
+    compressed: &[u8],
+    limit_bytes: usize,
+    deadline: Deadline<'_>,
+) -> Result<Vec<u8>, RecordError> {
+    let reader = Decompressor::new(codec, compressed, Terms { deadline, ..Terms::up_to(limit_bytes) })?;
     let mut out = Vec::with_capacity(compressed.len().saturating_mul(2).min(limit_bytes));
-    reader.read_to_end(&mut out).map_err(|error| explain(&error))?;
+    reader.read_into(&mut out)?;
     Ok(out)
+}
+
+/// Like [`decompress`], but large output is measured first, and is charged to the budget.
+pub(super) fn decompress_charged(
+    codec: Compression,
+    compressed: &[u8],
+    limit_bytes: usize,
+) -> Result<(Vec<u8>, Option<Charge>), RecordError> {
+    let may_be_large = limit_bytes > UNCHARGED_MAX_BYTES && !is_light(codec, compressed) && budget::is_set();
+    match decompress(codec, compressed, if may_be_large { UNCHARGED_MAX_BYTES } else { limit_bytes }) {
+        Err(RecordError::DecompressedTooLarge { .. }) if may_be_large => {}
+        small => return Ok((small?, None)),
+    }
+
+    let size_bytes = Decompressor::new(codec, compressed, Terms::up_to(limit_bytes))?.size_bytes()?;
+    let reader = Decompressor::new(codec, compressed, Terms { held_bytes: size_bytes, ..Terms::up_to(size_bytes) })?;
+    let mut out = Vec::with_capacity(size_bytes);
+    let charge = reader.read_into(&mut out)?;
+    Ok((out, charge))
 }
 
 /// The compressed bytes, in the framing that Kafka's own producer writes.
@@ -205,7 +202,7 @@ struct Capped {
 impl Write for Capped {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.out.len().saturating_add(bytes.len()) > self.limit_bytes {
-            return Err(io::Error::other(LimitReached));
+            return Err(io::Error::other(Stop::Limit));
         }
         self.out.extend_from_slice(bytes);
         Ok(bytes.len())
@@ -241,10 +238,7 @@ impl Compressor {
             Compression::Gzip => Ok(Stream::Gzip(flate2::write::GzEncoder::new(out, gzip_level(codec.level)))),
             Compression::Snappy => snappy::Writer::new(out).map(|writer| Stream::Snappy(Box::new(writer))),
             Compression::Lz4 => lz4::Writer::new(codec.level, out).map(|writer| Stream::Lz4(Box::new(writer))),
-            Compression::Zstd => {
-                let level = codec.level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
-                zstd::stream::write::Encoder::new(out, level).map(Stream::Zstd)
-            }
+            Compression::Zstd => zstd_encoder(codec.level, out).map(Stream::Zstd),
         };
         let stream = stream.map_err(|error| decompress_error(compression, limit_bytes, &error))?;
         Ok(Self { stream, codec: compression, limit_bytes })
@@ -265,6 +259,17 @@ impl Compressor {
         };
         out.map(|capped| capped.out).map_err(|error| decompress_error(self.codec, self.limit_bytes, &error))
     }
+}
+
+fn zstd_encoder(level: Option<i32>, out: Capped) -> io::Result<zstd::Encoder<'static, Capped>> {
+    let level = level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL);
+    let mut encoder = zstd::Encoder::new(out, level)?;
+    if level >= ZSTD_LARGE_LEVEL_MIN {
+        for cap in ZSTD_LARGE_LEVEL_CAPS {
+            encoder.set_parameter(cap)?;
+        }
+    }
+    Ok(encoder)
 }
 
 fn gzip_level(level: Option<i32>) -> flate2::Compression {

@@ -5,6 +5,9 @@ use std::io::{self, BufRead, Read, Write};
 
 use snap::raw::{Decoder, Encoder, decompress_len, max_compress_len};
 
+use super::footprint::Footprint;
+use super::{Stop, read_buffered};
+
 const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 /// Magic, then version 1 and compatible with version 1.
 const XERIAL_HEADER: [u8; 16] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1];
@@ -14,11 +17,18 @@ const BLOCK_SIZE_BYTES: usize = 32 * 1024;
 const EXPANSION_MAX: usize = 22;
 
 pub(super) fn reader<'a>(compressed: &'a [u8], limit_bytes: usize) -> io::Result<Box<dyn BufRead + 'a>> {
-    let blocks = match compressed.strip_prefix(&XERIAL_MAGIC) {
-        Some(rest) => Blocks::Xerial(rest.get(8..).ok_or_else(|| cut("header"))?),
-        None => Blocks::Raw(compressed),
-    };
-    Ok(Box::new(Reader { blocks, block: Vec::new(), position: 0, limit_bytes }))
+    Ok(Box::new(Reader { blocks: Blocks::of(compressed)?, block: Vec::new(), position: 0, limit_bytes }))
+}
+
+/// A block is decompressed whole, so the largest one is the window. `None` if the framing is malformed.
+pub(super) fn footprint(compressed: &[u8]) -> Option<Footprint> {
+    let mut blocks = Blocks::of(compressed).ok()?;
+    let mut footprint = Footprint::default();
+    while let Some(block) = blocks.next().ok()? {
+        let size_bytes = decompress_len(block).ok()?;
+        footprint.add(size_bytes, size_bytes);
+    }
+    Some(footprint)
 }
 
 fn cut(what: &str) -> io::Error {
@@ -31,6 +41,13 @@ enum Blocks<'a> {
 }
 
 impl<'a> Blocks<'a> {
+    fn of(compressed: &'a [u8]) -> io::Result<Self> {
+        Ok(match compressed.strip_prefix(&XERIAL_MAGIC) {
+            Some(rest) => Self::Xerial(rest.get(8..).ok_or_else(|| cut("header"))?),
+            None => Self::Raw(compressed),
+        })
+    }
+
     /// The next compressed block.
     fn next(&mut self) -> io::Result<Option<&'a [u8]>> {
         match self {
@@ -77,7 +94,7 @@ impl Reader<'_> {
         }
         // One byte beyond the limit suffices for the caller to detect the excess.
         if claimed > self.limit_bytes {
-            return Err(io::Error::other(super::LimitReached));
+            return Err(io::Error::other(Stop::Limit));
         }
         self.block.resize(claimed, 0);
         let written = Decoder::new().decompress(compressed, &mut self.block).map_err(io::Error::other)?;
@@ -105,9 +122,7 @@ impl BufRead for Reader<'_> {
 
 impl Read for Reader<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let count = self.fill_buf()?.read(out)?;
-        self.consume(count);
-        Ok(count)
+        read_buffered(self, out)
     }
 }
 

@@ -52,9 +52,14 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     };
     let mut reader = Reader::new(offsets);
     while let Some(read) = reader.next(site, replica).await? {
-        let copies = copies(&read, &scan, replica.index).map_err(|error| Error::Unavailable(error.to_string()))?;
-        for copy in copies {
-            site.append(&set_aside_topic(site, &replica.topic).await?, copy).await?;
+        let mut from = Some(KafkaOffset::ZERO);
+        while let Some(offset) = from {
+            let copies = copies(&read, &scan, replica.index, offset);
+            let Copies { batches, rest_from } = copies.map_err(|error| Error::Unavailable(error.to_string()))?;
+            for copy in batches {
+                site.append(&set_aside_topic(site, &replica.topic).await?, copy).await?;
+            }
+            from = rest_from;
         }
     }
     let mut rewind = Rewind { offset, may_be_compacted: compacted_end.is_some(), open: open.into_iter().collect() };
@@ -107,12 +112,29 @@ fn each_batch(chunks: &[Bytes]) -> impl Iterator<Item = BatchView<'_>> {
     chunks.iter().flat_map(|chunk| batches(chunk).map_while(Result::ok))
 }
 
-/// The lost records among these, each with headers that say where it was.
-fn copies(read: &[Bytes], scan: &Scan, partition: i32) -> Result<Vec<Bytes>, RecordError> {
+/// A read can decompress to gigabytes, so its copies are built and appended so many batches at a time.
+const COPIES_AT_ONCE_MAX: usize = 16;
+
+struct Copies {
+    batches: Vec<Bytes>,
+    /// The offset at which the next copies of the same read begin.
+    rest_from: Option<KafkaOffset>,
+}
+
+/// The lost records among these from an offset on, each with headers that say where it was.
+fn copies(read: &[Bytes], scan: &Scan, partition: i32, from: KafkaOffset) -> Result<Copies, RecordError> {
     let (mut built, mut builder, partition) = (Vec::new(), BatchBuilder::new(), partition.to_string());
-    for (batch, state) in each_batch(read).filter_map(|batch| Some((batch, scan.loss(&batch.header)?))) {
+    let unread = each_batch(read).filter(|batch| batch.header.next_offset() > from);
+    for (batch, state) in unread.filter_map(|batch| Some((batch, scan.loss(&batch.header)?))) {
         for record in batch.records(DECOMPRESSED_SIZE_MAX_BYTES)? {
             let record = record?;
+            if record.offset < from {
+                continue;
+            }
+            if built.len() == COPIES_AT_ONCE_MAX {
+                return Ok(Copies { batches: built, rest_from: Some(record.offset) });
+            }
+
             let offset = record.offset.to_string();
             let own = [("thalweg.partition", &*partition), ("thalweg.offset", &offset), ("thalweg.state", state)];
             let headers = record.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref()));
@@ -126,7 +148,7 @@ fn copies(read: &[Bytes], scan: &Scan, partition: i32) -> Result<Vec<Bytes>, Rec
     if !builder.is_empty() {
         built.push(builder.build()?.freeze());
     }
-    Ok(built)
+    Ok(Copies { batches: built, rest_from: None })
 }
 
 /// Creates the topic if it is missing.

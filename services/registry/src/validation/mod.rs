@@ -17,7 +17,7 @@ use thalweg_model::config::SchemaRules;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::records::{BatchView, ProduceRejection, RecordRefs};
 use thalweg_service::figures::RegistryFigures;
-use thalweg_service::hooks::{Batch, RegistryHook};
+use thalweg_service::hooks::{Batch, GlanceTime, RegistryHook};
 
 use self::ids::{Check, Objection};
 use self::payloads::Payloads;
@@ -36,9 +36,8 @@ impl RegistryHook for Registry {
             return false;
         }
         let Ok(batch) = BatchView::first(records) else { return false };
-        let Some(body) = batch.decompressed(INLINE_BYTES_MAX).ok().filter(|body| body.len() <= INLINE_BYTES_MAX) else {
-            return false;
-        };
+        let glance = GlanceTime::begin();
+        let Some(body) = batch.glance(INLINE_BYTES_MAX, Some(&|| glance.is_over())) else { return false };
         self.service.store.with_snapshot(|snapshot| {
             let mut check = Check::new(&snapshot.state, None, topic, rules);
             RecordRefs::new(&batch.header, &body)

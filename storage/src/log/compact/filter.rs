@@ -1,18 +1,21 @@
 //! Decides which records of a batch compaction keeps. It does no I/O.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use thalweg_protocol::records::{
-    BatchHeader, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, Record, RecordError, emptied_batch, retained_batch,
+    BatchHeader, BatchView, RecordError, RecordOutline, RecordStream, Selection, emptied_batch, retained_batch,
 };
 use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::RECORDS_PER_TURN;
-use super::key_map::KeyMap;
+use super::key_map::{KeyHash, KeyMap};
 use super::transactions::{Decisions, MarkerWalk};
 use crate::Stride;
+use crate::io::yield_now;
 use crate::log::ProducerState;
+use crate::log::read::records::with_records;
 use crate::log::transactions::Control;
 
 /// The part of a batch that is kept.
@@ -49,7 +52,7 @@ impl LastBatches {
 
 /// One pass over a log, batch by batch in order.
 pub(super) struct Filter<'a> {
-    pub(super) keys: &'a KeyMap,
+    pub(super) keys: &'a Arc<KeyMap>,
     pub(super) decisions: &'a Decisions,
     pub(super) last_batches: &'a LastBatches,
     pub(super) markers: MarkerWalk,
@@ -75,50 +78,27 @@ impl Filter<'_> {
             // The transaction's records may have been replaced by any record that the key map covers.
             self.purged_up_to = self.purged_up_to.max(self.keys.up_to());
         }
-        let records = if discarded { Vec::new() } else { self.records(header, batch, is_control).await? };
-        if records.is_empty() {
+        if discarded {
             return self.empty(header);
         }
-        let has_tombstones = !is_control && records.iter().any(|record| record.value.is_none());
+
+        let sieve = Sieve { keys: Arc::clone(self.keys), is_past_horizon: self.is_past_horizon(header) };
+        let sifted = with_records(batch, async move |batch: BatchView<'_>| sieve.sift(batch).await).await?;
+        let Sifted { selection, has_tombstones, purged_up_to } = sifted;
+        self.purged_up_to = self.purged_up_to.max(purged_up_to);
+        if selection.kept() == 0 {
+            return self.empty(header);
+        }
+
         let lacks_horizon = (has_tombstones || ends_nothing) && header.delete_horizon().is_none();
         let horizon_from = if lacks_horizon { self.agreed_date } else { None };
-        if records.len() == usize::try_from(header.records_count).unwrap_or(0) && horizon_from.is_none() {
+        if selection.kept() == header.records_count && horizon_from.is_none() {
             return Ok(Kept::Whole);
         }
         let begun = horizon_from.map(|date| TimestampMs(date.0.saturating_add(self.delete_retention_ms)));
         let horizon = header.delete_horizon().or(begun);
-        retained_batch(header, &records, horizon).map(Kept::Changed)
-    }
-
-    async fn records(
-        &mut self,
-        header: &BatchHeader,
-        batch: &Bytes,
-        is_control: bool,
-    ) -> Result<Vec<Record>, RecordError> {
-        let mut kept = Vec::new();
-        let mut stride = Stride::of(RECORDS_PER_TURN);
-        for record in BatchView::shared_records(batch, DECOMPRESSED_SIZE_MAX_BYTES)? {
-            stride.advance().await;
-            let record = record?;
-            if is_control || self.stays(header, &record) {
-                kept.push(record);
-            } else if record.value.is_none() && self.is_past_horizon(header) {
-                self.purged_up_to = self.purged_up_to.max(record.offset.plus(1));
-            }
-        }
-        Ok(kept)
-    }
-
-    /// A record is removed if its key has a newer record, or if it is an expired tombstone. A record without a key
-    /// predates the topic's compaction, and is removed too.
-    fn stays(&self, header: &BatchHeader, record: &Record) -> bool {
-        if record.offset >= self.keys.up_to() {
-            return true;
-        }
-        let Some(key) = &record.key else { return false };
-        let is_newest = self.keys.get(key).is_none_or(|newest| record.offset >= newest);
-        is_newest && (record.value.is_some() || !self.is_past_horizon(header))
+        let retain = async move |batch: BatchView<'_>| retained_batch(&batch, &selection, horizon, yield_now).await;
+        with_records(batch, retain).await.map(Kept::Changed)
     }
 
     fn is_past_horizon(&self, header: &BatchHeader) -> bool {
@@ -131,5 +111,52 @@ impl Filter<'_> {
             return Ok(Kept::Nothing);
         }
         if header.records_count == 0 { Ok(Kept::Whole) } else { emptied_batch(header).map(Kept::Changed) }
+    }
+}
+
+/// Decides on each record of one batch.
+struct Sieve {
+    keys: Arc<KeyMap>,
+    is_past_horizon: bool,
+}
+
+#[derive(Default)]
+struct Sifted {
+    selection: Selection,
+    /// Whether a tombstone stays.
+    has_tombstones: bool,
+    /// The offset after the last expired tombstone.
+    purged_up_to: KafkaOffset,
+}
+
+impl Sieve {
+    async fn sift(&self, batch: BatchView<'_>) -> Result<Sifted, RecordError> {
+        let is_control = batch.header.attributes.is_control();
+        let mut sifted = Sifted::default();
+        let mut records = RecordStream::new(&batch)?;
+        let mut stride = Stride::of(RECORDS_PER_TURN);
+        while let Some((record, key)) = self.keys.read(&mut records)? {
+            stride.advance().await;
+            let stays = is_control || self.stays(&record, key);
+            sifted.selection.note(&record, stays);
+
+            let is_tombstone = !is_control && !record.has_value;
+            sifted.has_tombstones |= is_tombstone && stays;
+            if is_tombstone && !stays && self.is_past_horizon {
+                sifted.purged_up_to = sifted.purged_up_to.max(record.offset.plus(1));
+            }
+        }
+        Ok(sifted)
+    }
+
+    /// A record is removed if its key has a newer record, or if it is an expired tombstone. A record without a key
+    /// predates the topic's compaction, and is removed too.
+    fn stays(&self, record: &RecordOutline, key: Option<KeyHash>) -> bool {
+        if record.offset >= self.keys.up_to() {
+            return true;
+        }
+        let Some(key) = key else { return false };
+        let is_newest = self.keys.get(key).is_none_or(|newest| record.offset >= newest);
+        is_newest && (record.has_value || !self.is_past_horizon)
     }
 }

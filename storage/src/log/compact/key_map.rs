@@ -3,9 +3,10 @@
 //! A hash collision would lose the older key's record. Hashes have 128 bits and each map uses new random hash keys, so
 //! a collision is infeasible both by chance and by a producer's design.
 
-use std::hash::{BuildHasher as _, RandomState};
+use std::hash::{BuildHasher as _, DefaultHasher, Hasher as _, RandomState};
 
 use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::records::{RecordError, RecordOutline, RecordStream};
 use thalweg_raft_types::Limit;
 
 use crate::io::yield_now;
@@ -15,9 +16,27 @@ const LOAD_FACTOR_MAX: f64 = 0.9;
 /// Slots that are cleared between two yields. Each page of them is a page fault.
 const SLOTS_PER_TURN: usize = 8 << 10;
 
+/// A key's hash, which is valid for one map.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct KeyHash(u64, u64);
+
+/// Hashes a key that arrives in pieces. SipHash does not depend on their sizes.
+struct KeyHasher(DefaultHasher, DefaultHasher);
+
+impl KeyHasher {
+    fn write(&mut self, piece: &[u8]) {
+        self.0.write(piece);
+        self.1.write(piece);
+    }
+
+    fn finish(&self) -> KeyHash {
+        KeyHash(self.0.finish(), self.1.finish())
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 struct Slot {
-    hash: (u64, u64),
+    hash: KeyHash,
     /// The offset plus one, or 0 for a free slot.
     offset_plus_one: u64,
 }
@@ -57,9 +76,18 @@ impl KeyMap {
         Self { slots, used: 0, used_max, hashers: Default::default(), up_to: KafkaOffset::ZERO }
     }
 
+    /// The next record of a stream, with the hash of its key if it has one.
+    pub(super) fn read(
+        &self,
+        records: &mut RecordStream<'_>,
+    ) -> Result<Option<(RecordOutline, Option<KeyHash>)>, RecordError> {
+        let mut hasher = self.hasher();
+        let record = records.read(|piece| hasher.write(piece))?;
+        Ok(record.map(|record| (record, record.has_key.then(|| hasher.finish()))))
+    }
+
     /// Records the newest offset of a key. Offsets must arrive in increasing order.
-    pub(super) fn put(&mut self, key: &[u8], offset: KafkaOffset) -> Result<(), Full> {
-        let hash = self.hash(key);
+    pub(super) fn put(&mut self, hash: KeyHash, offset: KafkaOffset) -> Result<(), Full> {
         let at = self.find(hash);
         let Some(slot) = self.slots.get_mut(at) else { return Err(Full) };
         if slot.offset_plus_one == 0 {
@@ -73,8 +101,8 @@ impl KeyMap {
         Ok(())
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<KafkaOffset> {
-        let slot = self.slots.get(self.find(self.hash(key)))?;
+    pub(super) fn get(&self, hash: KeyHash) -> Option<KafkaOffset> {
+        let slot = self.slots.get(self.find(hash))?;
         slot.offset_plus_one.checked_sub(1).map(|offset| KafkaOffset(offset.cast_signed()))
     }
 
@@ -87,12 +115,12 @@ impl KeyMap {
         self.up_to
     }
 
-    fn hash(&self, key: &[u8]) -> (u64, u64) {
-        (self.hashers.0.hash_one(key), self.hashers.1.hash_one(key))
+    fn hasher(&self) -> KeyHasher {
+        KeyHasher(self.hashers.0.build_hasher(), self.hashers.1.build_hasher())
     }
 
     /// The slot that holds this hash, or the free slot in which it belongs. The map always has a free slot.
-    fn find(&self, hash: (u64, u64)) -> usize {
+    fn find(&self, hash: KeyHash) -> usize {
         let count = self.slots.len();
         let mut at = (hash.0 % count as u64) as usize;
         while let Some(slot) = self.slots.get(at) {
@@ -111,25 +139,47 @@ mod tests {
 
     use super::*;
 
+    fn hash(map: &KeyMap, key: i64) -> KeyHash {
+        let mut hasher = map.hasher();
+        hasher.write(&key.to_be_bytes());
+        hasher.finish()
+    }
+
+    fn put(map: &mut KeyMap, key: i64, offset: i64) -> Result<(), Full> {
+        map.put(hash(map, key), KafkaOffset(offset))
+    }
+
     #[test]
     fn keeps_the_newest_offset_of_each_key() {
         let mut map = block_on(KeyMap::new(KeyMap::bytes_for(1000, 0.9), 0.9));
-        for offset in 0..5000_i64 {
-            assert_eq!(map.put(&(offset % 1000).to_be_bytes(), KafkaOffset(offset)), Ok(()));
+        for offset in 0..5000 {
+            assert_eq!(put(&mut map, offset % 1000, offset), Ok(()));
         }
-        for key in 0..1000_i64 {
-            assert_eq!(map.get(&key.to_be_bytes()), Some(KafkaOffset(4000 + key)));
+        for key in 0..1000 {
+            assert_eq!(map.get(hash(&map, key)), Some(KafkaOffset(4000 + key)));
         }
-        assert_eq!(map.get(b"another"), None);
+        assert_eq!(map.get(hash(&map, 1000)), None);
     }
 
     #[test]
     fn is_full_at_its_budget_and_still_takes_known_keys() {
         let mut map = block_on(KeyMap::new(24 * 100, 0.9));
-        let taken = (0..1000_i64).take_while(|key| map.put(&key.to_be_bytes(), KafkaOffset(*key)).is_ok()).count();
+        let taken = (0..1000).take_while(|key| put(&mut map, *key, *key).is_ok()).count();
         assert_eq!(taken, 90);
-        assert_eq!(map.put(&7_i64.to_be_bytes(), KafkaOffset(2000)), Ok(()));
-        assert_eq!(map.get(&7_i64.to_be_bytes()), Some(KafkaOffset(2000)));
-        assert_eq!(block_on(KeyMap::new(0, 0.9)).put(b"one", KafkaOffset(0)), Ok(()), "room for one key in any case");
+        assert_eq!(put(&mut map, 7, 2000), Ok(()));
+        assert_eq!(map.get(hash(&map, 7)), Some(KafkaOffset(2000)));
+        assert_eq!(put(&mut block_on(KeyMap::new(0, 0.9)), 1, 0), Ok(()), "room for one key in any case");
+    }
+
+    #[test]
+    fn a_hash_does_not_depend_on_the_pieces_of_its_key() {
+        let map = block_on(KeyMap::new(0, 0.9));
+        let key: Vec<u8> = (0..100).collect();
+        let in_pieces = |size_bytes| {
+            let mut hasher = map.hasher();
+            key.chunks(size_bytes).for_each(|piece| hasher.write(piece));
+            hasher.finish()
+        };
+        assert!((1..100).all(|size_bytes| in_pieces(size_bytes) == in_pieces(100)));
     }
 }

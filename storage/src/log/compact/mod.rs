@@ -12,6 +12,7 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
@@ -177,13 +178,14 @@ pub(crate) async fn compact(
     let mut map_within = async |memory_bytes| {
         let mut keys = KeyMap::new(memory_bytes, budget.key_map_load_factor).await;
         keys.set_up_to(cleanable.first_dirty);
-        map_keys(&mut keys, &dirty, cleanable.first_dirty, &survey.decisions, &mut pace).await.map(|()| keys)
+        map_keys(keys, &dirty, cleanable.first_dirty, &survey.decisions, &mut pace).await
     };
     let mut keys = map_within(memory.amount()).await?;
     if keys.up_to() < dirty_end && memory.raise(wanted_bytes, budget.node_key_map_bytes) {
         drop(keys);
         keys = map_within(memory.amount()).await?;
     }
+    let keys = Arc::new(keys);
 
     let (last_batches, delete_retention_ms) = {
         let log = log.borrow();

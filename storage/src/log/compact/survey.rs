@@ -1,8 +1,7 @@
 //! Reads the dirty segments before a pass writes anything: the outcomes of transactions, and each key's newest offset.
 
-use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::records::{BatchView, DECOMPRESSED_SIZE_MAX_BYTES};
+use thalweg_protocol::records::{BatchView, RecordError, RecordStream};
 
 use super::key_map::{Full, KeyMap};
 use super::transactions::Decisions;
@@ -10,6 +9,7 @@ use super::{Pace, Parts, RECORDS_PER_TURN, SCAN_CHUNK_BYTES};
 use crate::Stride;
 use crate::error::StorageError;
 use crate::log::read::piece::{Scan, SegmentView};
+use crate::log::read::records::with_records;
 use crate::log::transactions::Control;
 
 /// The result of the first scan.
@@ -58,46 +58,49 @@ impl Survey {
 
 /// Maps the keys of the dirty records that were not aborted, until the map is full. The map records where it ends.
 pub(super) async fn map_keys(
-    map: &mut KeyMap,
+    mut map: KeyMap,
     dirty: &[SegmentView],
     from: KafkaOffset,
     decisions: &Decisions,
     pace: &mut Pace<'_>,
-) -> Result<(), StorageError> {
+) -> Result<KeyMap, StorageError> {
     for view in dirty {
         let mut scan = Scan::new(view.in_background(), SCAN_CHUNK_BYTES);
         while let Some((header, position, batch)) = scan.next().await? {
             pace.spend(batch.len()).await?;
             let counts = header.next_offset() > from && !header.attributes.is_control();
             if counts && !decisions.is_aborted(&header) {
-                let mapped =
-                    map_batch(map, &batch, from).await.map_err(|error| view.damaged(position, error.to_string()))?;
-                if mapped == Err(Full) {
-                    return Ok(());
+                let mapped = with_records(&batch, async move |batch: BatchView<'_>| map_batch(map, batch, from).await);
+                match mapped.await.map_err(|error| view.damaged(position, error.to_string()))? {
+                    Mapped::Whole(whole) => map = whole,
+                    Mapped::Part(full) => return Ok(full),
                 }
             }
             map.set_up_to(header.next_offset().max(from));
         }
         map.set_up_to(view.next_offset);
     }
-    Ok(())
+    Ok(map)
 }
 
-async fn map_batch(
-    map: &mut KeyMap,
-    batch: &Bytes,
-    from: KafkaOffset,
-) -> Result<Result<(), Full>, thalweg_protocol::records::RecordError> {
+/// The map after a batch.
+enum Mapped {
+    Whole(KeyMap),
+    /// The map is full, and ends within the batch.
+    Part(KeyMap),
+}
+
+async fn map_batch(mut map: KeyMap, batch: BatchView<'_>, from: KafkaOffset) -> Result<Mapped, RecordError> {
+    let mut records = RecordStream::new(&batch)?;
     let mut stride = Stride::of(RECORDS_PER_TURN);
-    for record in BatchView::shared_records(batch, DECOMPRESSED_SIZE_MAX_BYTES)? {
+    while let Some((record, key)) = map.read(&mut records)? {
         stride.advance().await;
-        let record = record?;
-        let Some(key) = record.key.filter(|_| record.offset >= from) else { continue };
-        if map.put(&key, record.offset).is_err() {
+        let Some(key) = key.filter(|_| record.offset >= from) else { continue };
+        if map.put(key, record.offset) == Err(Full) {
             // Ending within the batch lets passes advance through a batch with more keys than the map holds.
             map.set_up_to(record.offset);
-            return Ok(Err(Full));
+            return Ok(Mapped::Part(map));
         }
     }
-    Ok(Ok(()))
+    Ok(Mapped::Whole(map))
 }

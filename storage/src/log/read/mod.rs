@@ -12,6 +12,7 @@ pub(super) mod flushes;
 mod loads;
 pub(super) mod long;
 pub(super) mod piece;
+pub(super) mod records;
 pub(super) mod rules;
 pub(super) mod stream;
 pub(super) mod timestamp;

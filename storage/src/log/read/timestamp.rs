@@ -1,10 +1,11 @@
 //! Offset lookups by timestamp, for ListOffsets. They cover the records below the high watermark, as a fetch does.
 
 use bytes::Bytes;
-use thalweg_protocol::records::{BatchHeader, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, Record};
+use thalweg_protocol::records::{BatchHeader, BatchView, RecordError, RecordStream};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
 
 use super::piece::{Scan, SegmentView};
+use super::records::with_records;
 use crate::error::StorageError;
 use crate::log::index::lookup::{offset_before, seek};
 use crate::log::scrub::survey_after_failure;
@@ -12,6 +13,8 @@ use crate::log::tail::TailEntry;
 use crate::log::{FileKind, LogRef, PartitionLog, file_path, remote};
 
 const SCAN_CHUNK_BYTES: usize = 64 << 10;
+/// The unflushed batches that a lookup tries. The first has the record, unless the log starts within it.
+const MEMORY_CANDIDATES_MAX: usize = 16;
 
 /// A record's timestamp, offset and leader epoch.
 pub type TimestampedOffset = (TimestampMs, KafkaOffset, LeaderEpoch);
@@ -42,7 +45,7 @@ async fn lookup_locally(log: &LogRef, at: TimestampMs) -> Result<Option<Timestam
             let log = log.borrow();
             (log.first_segment_as_new_as(at), log.log_start)
         };
-        let Some(base) = segment else { return log.borrow().lookup_in_memory(at) };
+        let Some(base) = segment else { return lookup_in_memory(log, at).await };
         match search_segment(log, base, log_start, at).await {
             // Compaction or retention removed the segment during the search.
             Err(StorageError::SegmentReplaced { .. }) => {}
@@ -74,7 +77,20 @@ async fn search_after(
             return Ok(Some(found));
         }
     }
-    log.borrow().lookup_in_memory(at)
+    lookup_in_memory(log, at).await
+}
+
+async fn lookup_in_memory(log: &LogRef, at: TimestampMs) -> Result<Option<TimestampedOffset>, StorageError> {
+    let log_start = log.borrow().log_start;
+    let candidates = log.borrow().served_batches_as_new_as(at);
+    for (header, batch) in candidates {
+        log.borrow().check_read(header.base_offset)?;
+        // Batches that pass `check_read` were validated before they were appended.
+        if let Ok(Some(found)) = first_record(&batch, log_start, at).await {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
 }
 
 /// Narrows the range with the time index, then scans batches and records (`LogSegment.findOffsetByTimestamp`).
@@ -120,7 +136,7 @@ async fn search_view(
             continue;
         }
         log.borrow().check_findings(header.base_offset)?;
-        let found = first_record(&header, &batch, log_start, |timestamp| timestamp >= at);
+        let found = first_record(&batch, log_start, at).await;
         if let Some(found) = found.map_err(|problem| scan.damaged(position, problem))? {
             return Ok(Some(found));
         }
@@ -128,25 +144,22 @@ async fn search_view(
     Ok(None)
 }
 
-/// The first record at or after `from` whose timestamp satisfies `wanted`.
-pub(in crate::log) fn first_record(
-    header: &BatchHeader,
+/// The first record at or after `from` with a timestamp at or after `at`.
+pub(in crate::log) async fn first_record(
     batch: &Bytes,
     from: KafkaOffset,
-    wanted: impl Fn(TimestampMs) -> bool,
+    at: TimestampMs,
 ) -> Result<Option<TimestampedOffset>, String> {
-    let view = BatchView::first(batch).map_err(|error| error.to_string())?;
-    for record in view.records(DECOMPRESSED_SIZE_MAX_BYTES).map_err(|error| error.to_string())? {
-        let (timestamp, offset) = place_of(&record.map_err(|error| error.to_string())?, header);
-        if offset >= from && wanted(timestamp) {
-            return Ok(Some((timestamp, offset, header.leader_epoch)));
+    let search = async move |batch: BatchView<'_>| -> Result<Option<TimestampedOffset>, RecordError> {
+        let mut records = RecordStream::new(&batch)?;
+        while let Some(record) = records.read(|_| ())? {
+            if record.offset >= from && record.timestamp >= at {
+                return Ok(Some((record.timestamp, record.offset, batch.header.leader_epoch)));
+            }
         }
-    }
-    Ok(None)
-}
-
-fn place_of(record: &Record, header: &BatchHeader) -> (TimestampMs, KafkaOffset) {
-    (record.timestamp, header.base_offset.plus(i64::from(record.offset_delta)))
+        Ok(None)
+    };
+    with_records(batch, search).await.map_err(|error| error.to_string())
 }
 
 /// The first record with the largest timestamp among the readable records
@@ -176,14 +189,20 @@ pub async fn lookup_max_timestamp(log: &LogRef) -> Result<Option<TimestampedOffs
 
 /// The newest timestamp at or after `log_start`. Scans the segment that contains `log_start`.
 async fn newest_left(log: &LogRef, log_start: KafkaOffset) -> Result<TimestampMs, StorageError> {
-    let (first, newest) = {
+    let (first, mut newest, partly_deleted) = {
         let log = log.borrow();
         let mut readable = log.segments.iter().filter(|segment| segment.content.next_offset > log_start);
         let first = readable.next().map(|segment| log.view(segment));
         let of_others = readable.map(|segment| segment.content.max_timestamp);
-        let in_memory = log.served_batches().map(|(header, batch)| newest_from(&header, batch, log_start));
-        (first, of_others.chain(in_memory.filter_map(Result::ok)).max().unwrap_or(TimestampMs::NONE))
+
+        let mut in_memory = log.served_batches().filter(|(header, _)| header.next_offset() > log_start).peekable();
+        let partly_deleted = in_memory.next_if(|(header, _)| header.base_offset < log_start);
+        let newest = of_others.chain(in_memory.map(|(header, _)| header.max_timestamp)).max();
+        (first, newest.unwrap_or(TimestampMs::NONE), partly_deleted.map(|(header, batch)| (header, batch.clone())))
     };
+    if let Some((header, batch)) = partly_deleted {
+        newest = newest.max(newest_from(&header, &batch, log_start).await.unwrap_or(TimestampMs::NONE));
+    }
     let newest = match first {
         Some(view) => with_survey(log, &view, async || newest_in(log, view.clone(), log_start, newest).await).await?,
         None => newest,
@@ -202,14 +221,15 @@ async fn newest_in(
     let mut scan = Scan::at(view, cursor, SCAN_CHUNK_BYTES);
     while let Some((header, position, batch)) = scan.next().await? {
         if header.max_timestamp > newest && header.records_count > 0 {
-            newest = newest.max(newest_from(&header, &batch, from).map_err(|problem| scan.damaged(position, problem))?);
+            let found = newest_from(&header, &batch, from).await;
+            newest = newest.max(found.map_err(|problem| scan.damaged(position, problem))?);
         }
     }
     Ok(newest)
 }
 
 /// The newest timestamp of a batch's records at or after `from`, or -1 if there are none.
-pub(in crate::log) fn newest_from(
+pub(in crate::log) async fn newest_from(
     header: &BatchHeader,
     batch: &Bytes,
     from: KafkaOffset,
@@ -217,15 +237,21 @@ pub(in crate::log) fn newest_from(
     if header.base_offset >= from {
         return Ok(header.max_timestamp);
     }
-    let mut newest = TimestampMs::NONE;
-    if header.next_offset() > from {
-        let view = BatchView::first(batch).map_err(|error| error.to_string())?;
-        for record in view.records(DECOMPRESSED_SIZE_MAX_BYTES).map_err(|error| error.to_string())? {
-            let (timestamp, offset) = place_of(&record.map_err(|error| error.to_string())?, header);
-            newest = newest.max(if offset >= from { timestamp } else { TimestampMs::NONE });
-        }
+    if header.next_offset() <= from {
+        return Ok(TimestampMs::NONE);
     }
-    Ok(newest)
+
+    let search = async move |batch: BatchView<'_>| -> Result<TimestampMs, RecordError> {
+        let mut newest = TimestampMs::NONE;
+        let mut records = RecordStream::new(&batch)?;
+        while let Some(record) = records.read(|_| ())? {
+            if record.offset >= from {
+                newest = newest.max(record.timestamp);
+            }
+        }
+        Ok(newest)
+    };
+    with_records(batch, search).await.map_err(|error| error.to_string())
 }
 
 impl PartitionLog {
@@ -263,14 +289,9 @@ impl PartitionLog {
         batches.filter_map(|entry| BatchHeader::parse(&entry.entry.data).ok().map(|header| (header, &entry.entry.data)))
     }
 
-    fn lookup_in_memory(&self, at: TimestampMs) -> Result<Option<TimestampedOffset>, StorageError> {
-        for (header, batch) in self.served_batches().filter(|(header, _)| header.max_timestamp >= at) {
-            self.check_read(header.base_offset)?;
-            // Batches that pass `check_read` were validated before they were appended.
-            if let Ok(Some(found)) = first_record(&header, batch, self.log_start, |time| time >= at) {
-                return Ok(Some(found));
-            }
-        }
-        Ok(None)
+    fn served_batches_as_new_as(&self, at: TimestampMs) -> Vec<(BatchHeader, Bytes)> {
+        let is_readable = |header: &BatchHeader| header.records_count > 0 && header.next_offset() > self.log_start;
+        let batches = self.served_batches().filter(|(header, _)| header.max_timestamp >= at && is_readable(header));
+        batches.take(MEMORY_CANDIDATES_MAX).map(|(header, batch)| (header, batch.clone())).collect()
     }
 }

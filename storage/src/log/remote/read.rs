@@ -243,7 +243,7 @@ pub(in crate::log) async fn lookup_timestamp(
             continue;
         };
         for batch in batches(&bytes).map_while(Result::ok).filter(|batch| batch.header.max_timestamp >= at) {
-            let found = first_record(&batch.header, &bytes.slice_ref(batch.bytes), from, |time| time >= at);
+            let found = first_record(&bytes.slice_ref(batch.bytes), from, at).await;
             if let Some(found) = found.map_err(unreadable(&segment))? {
                 return Ok(Some(found));
             }
@@ -275,7 +275,7 @@ pub(in crate::log) async fn newest(log: &LogRef, mut newest: TimestampMs) -> Res
             && let Some((bytes, next)) = block(log, segment, from, TimestampMs(newest.0 + 1), false).await?
         {
             for batch in batches(&bytes).map_while(Result::ok).filter(|batch| batch.header.records_count > 0) {
-                let found = newest_from(&batch.header, &bytes.slice_ref(batch.bytes), log_start);
+                let found = newest_from(&batch.header, &bytes.slice_ref(batch.bytes), log_start).await;
                 newest = newest.max(found.map_err(unreadable(&segment))?);
             }
             from = next;

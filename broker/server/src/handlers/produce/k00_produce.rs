@@ -5,7 +5,7 @@
 //!   requests, and each partition still receives its batches in order.
 //! - The coordinator verifies transactional batches first ([`super::transactional`]). The connection's next request
 //!   starts after the verified batches have gone to their owners.
-//! - Recompression and schema validation on other threads delay the next request in the same way
+//! - Heavy batches, recompression and schema validation on other threads delay the next request in the same way
 //!   ([`super::recompress`], [`super::schemas`]).
 //! - A service that acts for itself can make an append conditional ([`thalweg_service::only_at`]).
 //! - Writes to internal topics are rejected, because only coordinators write there (`ReplicaManager.appendRecords`).
@@ -37,7 +37,7 @@ use thalweg_protocol::request::ProduceBody;
 use thalweg_protocol::{Few, KafkaOffset, StrBytes, VersionRange};
 use thalweg_replica::partition::{Admitted, Appended};
 
-use super::recompress::{Recompression, rules_of};
+use super::recompress::Recompression;
 use super::schemas::Validation;
 use super::transactional;
 use crate::append::{Item, Part, Timing, execute};
@@ -176,8 +176,6 @@ fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
         let topic =
             topics::find_in(&image, context, Some(Operation::Write), context.version >= 13, &data.name, data.id)
                 .and_then(|topic| may_write(context, topic).then_some(topic).ok_or(ErrorCode::InvalidTopicException));
-        let rules =
-            topic.ok().filter(|_| Recompression::pays_for(size_bytes)).and_then(|it| rules_of(&context.core, it));
         let validated = topic.ok().and_then(|topic| Some((topic, SchemaRules::of(&topic.configs)?)));
         let mut partitions = Vec::with_capacity(data.partitions.len());
         for (slot, partition) in data.partitions.into_iter().enumerate() {
@@ -190,7 +188,9 @@ fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
             match (info, records) {
                 (Ok(_), Some(records)) if refuse_codec(context.version, &records, &mut result) => {}
                 (Ok(info), Some(records)) => {
-                    rules.iter().for_each(|rules| recompression.consider((topic_slot, slot), &records, rules));
+                    if let Ok(topic) = topic {
+                        recompression.consider(&context.core, topic, (topic_slot, slot), &records, size_bytes);
+                    }
                     if let Some((topic, rules)) = validated {
                         validation.consider(&context.core, topic, rules, (topic_slot, slot), &records);
                     }

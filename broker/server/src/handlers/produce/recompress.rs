@@ -1,64 +1,124 @@
-//! Recompresses batches to the topic's `compression.type`. Validation and compression run on another thread, because
-//! gzip takes tens of milliseconds per megabyte. The connection's next request waits, which preserves the order.
+//! Validates the batches that could hold their owner's core for too long: those that may decompress to megabytes, and
+//! those that get the topic's `compression.type`. The connection's next request waits, which preserves the order.
+//!
+//! Most batches are far smaller than their framing allows, so the connection's core tries them for a few milliseconds.
+//! The rest go to another thread.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use thalweg_model::config::CompressionType;
-use thalweg_model::limits::{RECOMPRESSED_MAX_BYTES, RECOMPRESSION_APART_MIN_BYTES};
+use thalweg_model::limits::{RECOMPRESSED_MAX_BYTES, RECOMPRESSION_APART_MIN_BYTES, RECOMPRESSION_IN_PLACE_MAX_BYTES};
 use thalweg_model::metadata::Topic;
-use thalweg_protocol::TimestampMs;
-use thalweg_protocol::records::{BatchHeader, BatchRules, TopicCompression, validate_produced};
+use thalweg_protocol::records::compression::decompressed_bound_bytes;
+use thalweg_protocol::records::{
+    BatchRules, BatchView, Compression, ProduceRejection, validate_produced, validate_until,
+};
+use thalweg_protocol::{ErrorCode, TimestampMs};
 use thalweg_reactor::{spawn, unblock};
 use thalweg_replica::partition::Checked;
+use thalweg_service::hooks::GlanceTime;
 
 use super::k00_produce::Items;
 use crate::append::Item;
 use crate::cores::Core;
 
-/// The batches of one request that get another codec.
-#[derive(Default)]
-pub(super) struct Recompression {
-    batches: Vec<(Slot, Bytes, BatchRules)>,
-}
-
 type Slot = (usize, usize);
 
-/// The topic's batch rules, or `None` if it keeps the producer's codec.
-pub(super) fn rules_of(core: &Core, topic: &Topic) -> Option<BatchRules> {
-    let config = core.view.config.borrow();
-    // Resolving all settings costs more than the rest of a small request.
-    let keeps_codec = match topic.configs.get("compression.type") {
+/// The batches of one request that their owners do not validate.
+#[derive(Default)]
+pub(super) struct Recompression {
+    batches: Vec<Batch>,
+}
+
+struct Batch {
+    slot: Slot,
+    records: Bytes,
+    rules: BatchRules,
+    gets_other_codec: bool,
+    /// Whether its owner can still validate it in a short step.
+    suits_owner: bool,
+}
+
+/// Resolving all settings costs more than the rest of a small request.
+fn keeps_codec(core: &Core, topic: &Topic) -> bool {
+    match topic.configs.get("compression.type") {
         Some(named) => named == "producer",
-        None => config.topic_defaults.compression_type == CompressionType::Producer,
-    };
-    (!keeps_codec).then(|| config.topic_config(&topic.configs).batch_rules())
+        None => core.view.config.borrow().topic_defaults.compression_type == CompressionType::Producer,
+    }
 }
 
 impl Recompression {
-    pub(super) fn consider(&mut self, slot: Slot, records: &Bytes, rules: &BatchRules) {
-        if let TopicCompression::Fixed(codec) = rules.compression
-            && BatchHeader::parse(records).is_ok_and(|header| header.attributes.compression() != Ok(codec.compression))
-        {
-            self.batches.push((slot, records.clone(), rules.clone()));
+    /// Takes the batch, unless it is cheap. `request_bytes` is the size of its whole request.
+    pub(super) fn consider(&mut self, core: &Core, topic: &Topic, slot: Slot, records: &Bytes, request_bytes: usize) {
+        let Ok(view) = BatchView::first(records) else { return };
+        let Ok(codec) = view.header.attributes.compression() else { return };
+        // Gzip is slow enough to need a deadline even for a light batch, whose offsets may have to be rewritten.
+        let is_light = codec != Compression::Gzip && view.is_light();
+        let is_short = || decompressed_bound_bytes(codec, view.body()) <= RECOMPRESSION_IN_PLACE_MAX_BYTES;
+        if is_light && (request_bytes < RECOMPRESSION_APART_MIN_BYTES && is_short() || keeps_codec(core, topic)) {
+            return;
         }
+
+        let rules = match self.batches.last().filter(|last| last.slot.0 == slot.0) {
+            Some(of_same_topic) => of_same_topic.rules.clone(),
+            None => core.config().topic_config(&topic.configs).batch_rules(),
+        };
+        let target = rules.target(codec);
+        if is_light && target.is_none() {
+            return;
+        }
+        let is_only_expanded = target.is_some_and(|target| target.compression == Compression::None);
+        let suits_owner = view.is_light() && (is_only_expanded || is_short());
+        self.batches.push(Batch {
+            slot,
+            records: records.clone(),
+            rules,
+            gets_other_codec: target.is_some(),
+            suits_owner,
+        });
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.batches.is_empty()
     }
 
-    /// Whether a request of this size takes longer to compress than to hand to a thread.
-    pub(super) const fn pays_for(request_bytes: usize) -> bool {
-        request_bytes >= RECOMPRESSION_APART_MIN_BYTES
-    }
-
     /// Validates and recompresses the batches, and stores the results in `items`.
-    pub(super) async fn run(self, core: &Core, items: &mut Items) {
+    pub(super) async fn run(mut self, core: &Core, items: &mut Items) {
         if self.is_empty() {
             return;
         }
-        let (turn, now) = (core.budgets.recompressions.take(1).await, core.wall_clock());
+        let now = core.wall_clock();
+        let mut checked = self.check_quick_ones(now);
+        if !self.is_empty() {
+            checked.extend(self.check_apart(core, now).await);
+        }
+        for Item { slot, checked: place, .. } in items.iter_mut().flat_map(|(_, items)| items) {
+            *place = checked.remove(slot).map(Box::new);
+        }
+    }
+
+    /// Removes the batches that this core validates before its deadline.
+    fn check_quick_ones(&mut self, now: TimestampMs) -> BTreeMap<Slot, Checked> {
+        let glance = GlanceTime::begin();
+        let is_late = || glance.is_over();
+        let mut all = BTreeMap::new();
+        self.batches.retain(|batch| {
+            if batch.gets_other_codec || batch.records.len() > RECOMPRESSED_MAX_BYTES || is_late() {
+                return true;
+            }
+            let checked = validate_until(&batch.records, &batch.rules, now, Some(&is_late));
+            let is_interrupted = checked.as_ref().is_err_and(|rejection| rejection.code == ErrorCode::RequestTimedOut);
+            if !is_interrupted {
+                all.insert(batch.slot, checked);
+            }
+            is_interrupted
+        });
+        all
+    }
+
+    async fn check_apart(self, core: &Core, now: TimestampMs) -> BTreeMap<Slot, Checked> {
+        let turn = core.budgets.recompressions.take(1).await;
         let (done, checked) = futures::channel::oneshot::channel();
         // The thread keeps running after a client disconnects, so a detached task holds the permit.
         spawn(async move {
@@ -66,21 +126,22 @@ impl Recompression {
             drop(turn);
         })
         .detach();
-        let mut checked = checked.await.unwrap_or_default();
-        for Item { slot, checked: place, .. } in items.iter_mut().flat_map(|(_, items)| items) {
-            *place = checked.remove(slot).map(Box::new);
-        }
+        checked.await.unwrap_or_default()
     }
 
-    /// Batches beyond the limit are left to their owners, which hold one result at a time.
+    /// The results may outgrow the request by a limit. Further batches are left to their owners, which hold one result
+    /// at a time, or to the producer's retry.
     fn check(self, now: TimestampMs) -> BTreeMap<Slot, Checked> {
-        let (mut all, mut bytes) = (BTreeMap::new(), 0);
-        for (slot, records, rules) in self.batches {
-            let checked = validate_produced(&records, &rules, now);
-            bytes += checked.as_ref().map_or(0, |valid| valid.bytes.len());
-            all.insert(slot, checked);
-            if bytes >= RECOMPRESSED_MAX_BYTES {
-                break;
+        let mut all = BTreeMap::new();
+        let mut growth_bytes = 0;
+        for Batch { slot, records, rules, suits_owner, .. } in self.batches {
+            if growth_bytes < RECOMPRESSED_MAX_BYTES {
+                let checked = validate_produced(&records, &rules, now);
+                growth_bytes += checked.as_ref().map_or(0, |valid| valid.bytes.len().saturating_sub(records.len()));
+                all.insert(slot, checked);
+            } else if !suits_owner {
+                let why = "the request's other batches have used up its memory for recompression";
+                all.insert(slot, Err(ProduceRejection::new(ErrorCode::RequestTimedOut, why)));
             }
         }
         all

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use thalweg_model::config::SchemaRules;
 use thalweg_model::metadata::Topic;
-use thalweg_service::hooks::Batch;
+use thalweg_service::hooks::{Batch, GlanceTime};
 
 use super::k00_produce::Items;
 use crate::cores::Core;
@@ -18,6 +18,8 @@ use crate::cores::Core;
 pub(super) struct Validation {
     /// Each with its slot in the response, and the limit on its decompressed size.
     batches: Vec<((usize, usize), Batch, usize)>,
+    /// It begins with the first batch that needs validation.
+    glance: Option<GlanceTime>,
 }
 
 impl Validation {
@@ -30,7 +32,8 @@ impl Validation {
         records: &Bytes,
     ) {
         let registry = core.shared.services.hooks.registry.get();
-        if registry.is_some_and(|registry| !registry.accepts(&topic.name, rules, records)) {
+        let glance = *self.glance.get_or_insert_with(GlanceTime::begin);
+        if registry.is_some_and(|registry| glance.is_over() || !registry.accepts(&topic.name, rules, records)) {
             let bytes_max = core.config().topic_config(&topic.configs).batch_rules().decompressed_size_max_bytes();
             let batch = Batch { topic: Arc::clone(&topic.name), rules, records: records.clone() };
             self.batches.push((slot, batch, bytes_max));
