@@ -20,6 +20,7 @@
 mod checker;
 mod clients;
 mod copies;
+mod delayed;
 mod follower;
 mod next;
 mod turned_away;

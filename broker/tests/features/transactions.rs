@@ -58,8 +58,12 @@ impl Transactor {
     /// A request with one record at sequence 0.
     fn first_batch(&self, topic: &str, value: &str) -> ProduceRequest {
         let now = TimestampMs(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64);
-        let mut batch = BatchBuilder::new().with_producer(self.producer_id, self.epoch, 0).transactional();
-        batch.push(now, None, Some(value.as_bytes()), &[]).unwrap();
+        self.batch(topic, 0, now, value)
+    }
+
+    fn batch(&self, topic: &str, sequence: i32, timestamp: TimestampMs, value: &str) -> ProduceRequest {
+        let mut batch = BatchBuilder::new().with_producer(self.producer_id, self.epoch, sequence).transactional();
+        batch.push(timestamp, None, Some(value.as_bytes()), &[]).unwrap();
 
         records::produce(topic, batch.build().unwrap().to_vec()).with_transactional_id(Some(self.id.clone()))
     }

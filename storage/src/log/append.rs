@@ -1,8 +1,11 @@
 //! Appends entries to the log, and truncates uncommitted entries on a conflict.
 
-use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::records::{BatchHeader, RecordError};
+use std::time::Instant;
 
+use thalweg_protocol::records::{BatchHeader, RecordError};
+use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId};
+
+use super::producers::Superseded;
 use super::shared::{add, subtract};
 use super::tail::TailEntry;
 use super::transactions::{Control, Part};
@@ -57,6 +60,11 @@ impl PartitionLog {
             true => self.producers.record(&header, control, self.shared.now()),
             false => self.producers.record_mirrored(&header, control, self.shared.now()),
         });
+        if let (Some(header), Some(undo)) = (&header, &undo)
+            && header.attributes.is_transactional()
+        {
+            self.producers.note_for_aborts(header, control, undo, || self.shared.instant());
+        }
         let part = header.and_then(|header| Part::of(&header, control));
         self.terms.note(entry.term, entry.index, base_offset);
         if let Some(header) = header {
@@ -71,6 +79,20 @@ impl PartitionLog {
         self.disk_state.incomplete |= is_batch;
         self.assert_order();
         Ok(())
+    }
+
+    /// Notes the connection of a request of a producer that keeps its epoch. This leader was elected at `elected_at`.
+    ///
+    /// # Errors
+    /// If the request may belong to an aborted transaction.
+    pub fn admit_connection(
+        &mut self,
+        id: ProducerId,
+        epoch: ProducerEpoch,
+        connected_at: Instant,
+        elected_at: Option<Instant>,
+    ) -> Result<(), Superseded> {
+        self.producers.admit_connection(id, epoch, connected_at, elected_at)
     }
 
     fn check_append(&self, entry: &LogEntry) -> Result<Option<BatchHeader>, AppendError> {

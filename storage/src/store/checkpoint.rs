@@ -84,7 +84,7 @@ impl Inner {
         let logs = self.all_logs();
         let file = RefCell::new(CheckpointWriter::new(sequence, self.config.core));
         let draft = Draft { file, annex: annex.map(RefCell::new), swaps: RefCell::default() };
-        self.parked.borrow().values().for_each(|parked| draft.file.borrow_mut().add_encoded(&parked.state.0));
+        self.parked.borrow().values().for_each(|parked| draft.file.borrow_mut().add_encoded(&parked.state.encoded));
         self.add_all(&draft, &logs, speed).await?;
         self.add_all(&draft, &self.deleter.pending(), Speed::Full).await?;
         let mut file = draft.file.into_inner();

@@ -14,19 +14,26 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use thalweg_protocol::ProducerId;
 
 use super::open::recovered;
 use super::{Owners, RecoveredGroup, Store};
 use crate::codec::Reader;
 use crate::error::StorageError;
+use crate::log::producers::Aborts;
 use crate::log::{Direct, PartitionLog, STATE_VERSION, contain, sync_files, write_committed_so_far};
 use crate::rope::Rope;
 use crate::stride::in_one_step;
 use crate::types::GroupId;
 
-/// The state of a migrating log, in the checkpoint's encoding.
+/// The state of a migrating log.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ParkedLog(pub(super) Bytes);
+pub struct ParkedLog {
+    /// The state in the checkpoint's encoding.
+    pub(super) encoded: Bytes,
+    /// The part that no checkpoint has.
+    pub(super) aborts: Vec<(ProducerId, Aborts)>,
+}
 
 pub(super) struct Parked {
     pub(super) state: ParkedLog,
@@ -72,7 +79,7 @@ impl Store {
         let (mut log, mut state) = (log.borrow_mut(), Rope::new());
         log.encode_state(&mut state);
         log.end();
-        let state = ParkedLog(state.into_bytes());
+        let state = ParkedLog { encoded: state.into_bytes(), aborts: log.producers.all_aborts() };
         inner.logs.borrow_mut().remove(&group);
         inner
             .parked
@@ -98,13 +105,14 @@ impl Store {
         if let Some(Parked { state, direct }) = parked {
             let config = Rc::new(inner.config.log_config.clone());
             let log = in_one_step(PartitionLog::decode_state(
-                &mut Reader::new(state.0),
+                &mut Reader::new(state.encoded),
                 STATE_VERSION,
                 &config,
                 &inner.shared,
             ));
             let mut log =
                 log.unwrap_or_else(|error| unreachable!("group {group} was encoded by this process: {error}"));
+            state.aborts.into_iter().for_each(|(id, aborts)| log.producers.set_aborts(id, aborts));
             (log.direct, log.disk_state.incomplete) = (direct, true);
             inner.replace_log(group, log);
         }

@@ -1,5 +1,7 @@
 //! The produce path: validates a batch and its producer's sequence, assigns offsets and proposes the batch to Raft.
 
+use std::time::Instant;
+
 use bytes::{Bytes, BytesMut};
 use futures::channel::oneshot;
 use thalweg_coordinator::{Guard, MonotonicMs, Now};
@@ -27,6 +29,8 @@ pub struct Sent<'a> {
     /// The validation result, if another thread has already validated the records.
     pub checked: Option<Box<Checked>>,
     pub admitted: Admitted,
+    /// When the batch's connection was opened, if it is transactional and its producer keeps its epoch.
+    pub connected_at: Option<Instant>,
 }
 
 /// How a batch reached its partition.
@@ -44,7 +48,7 @@ pub enum Admitted {
 impl<'a> Sent<'a> {
     /// A client's batch with acks=all.
     pub const fn new(records: &'a Bytes) -> Self {
-        Self { records, acks: ACKS_ALL, guard: None, checked: None, admitted: Admitted::FromClient }
+        Self { records, acks: ACKS_ALL, guard: None, checked: None, admitted: Admitted::FromClient, connected_at: None }
     }
 }
 
@@ -78,7 +82,7 @@ pub enum AppendError {
 impl Partition {
     /// Validates and appends this partition's records from a Produce request.
     pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: Now) -> Produced {
-        let Sent { records, acks, guard, checked, admitted } = sent;
+        let Sent { records, acks, guard, checked, admitted, connected_at } = sent;
         let checks = self.check_linked(records, now).and_then(|()| self.check_writable(core, acks));
         if let Err(rejection) = checks.and_then(|()| self.check_memory(core, admitted)) {
             return self.turn_away(records, rejection);
@@ -112,6 +116,11 @@ impl Partition {
             claim.lowest_sequence = claim.lowest_sequence.into_iter().chain(first_sequence).min();
         }
         let check = self.log.borrow().producers().check(&valid.header, claim);
+        if let Some(connected_at) = connected_at
+            && let Err(rejection) = self.check_delay(&valid, check, connected_at)
+        {
+            return Produced::Rejected(rejection);
+        }
         match check {
             SequenceCheck::Accept => {}
             SequenceCheck::Duplicate { base_offset, timestamp } => {

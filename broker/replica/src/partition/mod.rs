@@ -2,7 +2,8 @@
 //!
 //! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles),
 //! `caching`, `read` (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start`,
-//! `mirror` (links), `proof` (reads that must be current) and `transaction` (markers and verification).
+//! `mirror` (links), `proof` (reads that must be current), `transaction` (markers and verification) and `delayed`
+//! (requests of aborted transactions).
 //!
 //! A partition lives on the core that owns its Raft group.
 //! **Invariant:** `log start <= high watermark <= next offset`.
@@ -12,6 +13,7 @@ mod apply;
 mod caching;
 mod catch_up;
 mod configs;
+mod delayed;
 mod followers;
 mod host;
 mod in_sync;
@@ -36,6 +38,7 @@ use std::sync::Arc;
 pub use append::{ACKS_ALL, ACKS_LEADER};
 pub use append::{Admitted, AppendError, Appended, Checked, Produced, Sent};
 pub(crate) use configs::TopicConfigs;
+pub use delayed::SUPERSEDED;
 pub use followers::Moment;
 use futures::channel::oneshot;
 pub use host::Host;

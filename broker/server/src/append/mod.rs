@@ -46,6 +46,8 @@ pub struct Item {
     pub(crate) records: Bytes,
     /// The producer's fields, if the batch is transactional.
     pub(crate) transactional: Option<Beginning>,
+    /// See [`Sent::connected_at`].
+    pub(crate) connected_at: Option<Instant>,
     /// The guard under which the coordinator verified the batch, if it did.
     pub(crate) guard: Option<Guard>,
     pub(crate) checked: Option<Box<Checked>>,
@@ -133,9 +135,10 @@ fn append_slice(
     let (group, commits) =
         (items.as_slice().first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
     let mut pending = Few::with_capacity(items.len());
-    for Item { slot, group, records, guard, checked, .. } in items {
+    for Item { slot, group, records, guard, checked, connected_at, .. } in items {
         let produced = core.with_partition(group, |partition| {
-            let produced = partition.produce(&core, Sent { records: &records, acks, guard, checked, admitted }, now);
+            let sent = Sent { records: &records, acks, guard, checked, admitted, connected_at };
+            let produced = partition.produce(&core, sent, now);
             if let Produced::Pending(..) = &produced {
                 commits.iter().for_each(|commits| partition.time_commit(commits));
                 if !partition.config.write_caching && partition.log.borrow().has_unlogged() {
@@ -180,7 +183,8 @@ async fn append_own(
     records: Bytes,
     timeout: Duration,
 ) -> Result<Appended, ProduceRejection> {
-    let item = Item { slot: (0, 0), group, records, transactional: None, guard: None, checked: None };
+    let item =
+        Item { slot: (0, 0), group, records, transactional: None, connected_at: None, guard: None, checked: None };
     let execute = move |core| execute(core, Few::from_buf([item]), ACKS_ALL, timeout, Admitted::FromBroker);
     let outcome = core.on(core.owner(group), execute).await.ok().and_then(|mut part| part.outcomes.pop());
     outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)

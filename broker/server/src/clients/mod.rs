@@ -62,7 +62,7 @@ pub struct Client {
     java_host: OnceCell<StrBytes>,
     /// Metadata returns the advertised addresses of the connection's listener.
     pub origin: Origin,
-    opened: Instant,
+    pub(crate) opened: Instant,
     /// The first client id after authentication, cut to [`CLIENT_ID_KEPT_CHARS`].
     client_id: OnceCell<Box<str>>,
     /// When the last complete request arrived or the last response was sent.

@@ -1,18 +1,45 @@
-//! The requests of a librdkafka producer that aborts after it has lost a batch's acknowledgement.
+//! The requests of a librdkafka producer that aborts while a request is unacknowledged. It keeps its epoch, and gives that
+//! request's sequences to the next transaction.
 
 use thalweg_client::text;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
-use thalweg_protocol::messages::{AddPartitionsToTxnRequest, TopicName};
-use thalweg_testkit::{Broker, Options, eventually, operate};
+use thalweg_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use thalweg_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, FindCoordinatorRequest, TopicName, TxnOffsetCommitRequest,
+};
+use thalweg_testkit::{Broker, Options, await_output, eventually, operate};
 
 use super::{Transactor, outcome};
+use crate::records::NOW;
+use crate::wire::{Client, Reply};
 
 const TOPIC: &str = "orders";
+const GROUP: &str = "billing";
 
 // With these versions, a producer keeps its epoch from one transaction to the next.
 const PRODUCE: i16 = 10;
+const TXN_OFFSET_COMMIT: i16 = 3;
 const END_TXN: i16 = 3;
+
+/// A broker with two cores, and a producer whose own connection is the one to its coordinator.
+fn start(timestamp_type: &str) -> (Broker, Transactor) {
+    let settings = ["transaction.state.log.num.partitions=1", "offsets.topic.num.partitions=1"];
+    let broker = Broker::start(Options::default().cores(2).settings(&settings));
+    let create = format!("topic create {TOPIC} -p 1 -c retention.ms=-1 -c message.timestamp.type={timestamp_type}");
+    operate(broker.bootstrap(), &create);
+    let producer = Transactor::init(&broker, "shop");
+    (broker, producer)
+}
+
+/// Returns once the broker has accepted the connection.
+fn connect(broker: &Broker) -> Client {
+    let mut client = Client::connect(broker.bootstrap());
+    eventually(|| outcome(client.ask(3, &FindCoordinatorRequest::default().with_key(text(GROUP))).error_code));
+    client
+}
 
 fn begin(producer: &mut Transactor) {
     let topic = AddPartitionsToTxnTopic::default().with_name(TopicName(text(TOPIC))).with_partitions(vec![0]);
@@ -28,25 +55,130 @@ fn begin(producer: &mut Transactor) {
     });
 }
 
-fn send_first_batch(producer: &mut Transactor, value: &str) -> ErrorCode {
-    let request = producer.first_batch(TOPIC, value);
-    let response = producer.client.ask(PRODUCE, &request);
-    ErrorCode::from_code(response.responses[0].partition_responses[0].error_code).unwrap()
+fn end(producer: &mut Transactor, commits: bool) {
+    let request = producer.end_request(commits);
+    eventually(|| outcome(producer.client.ask(END_TXN, &request).error_code));
 }
+
+fn abort_and_begin(producer: &mut Transactor) {
+    end(producer, false);
+    begin(producer);
+}
+
+/// `None` if the broker closes the connection.
+fn send(producer: &Transactor, connection: &mut Client, sequence: i32, value: &str) -> Option<ErrorCode> {
+    match connection.try_ask(PRODUCE, &producer.batch(TOPIC, sequence, NOW, value)) {
+        Ok(response) => ErrorCode::from_code(response.responses[0].partition_responses[0].error_code),
+        Err(reply) => {
+            assert!(matches!(reply, Reply::Closed));
+            None
+        }
+    }
+}
+
+const STORED: Option<ErrorCode> = Some(ErrorCode::None);
+/// librdkafka aborts after this error, and continues with a new epoch.
+const MUST_ABORT: Option<ErrorCode> = Some(ErrorCode::UnknownProducerId);
+const CLOSED: Option<ErrorCode> = None;
 
 #[test]
 fn a_batch_with_the_sequences_of_an_aborted_one_is_not_acknowledged() {
-    let broker = Broker::start(Options::default().property("transaction.state.log.num.partitions", 1));
-    operate(broker.bootstrap(), &format!("topic create {TOPIC} -p 1"));
-    let mut producer = Transactor::init(&broker, "shop");
-
+    let (broker, mut producer) = start("CreateTime");
+    let mut connection = connect(&broker);
     begin(&mut producer);
-    assert_eq!(send_first_batch(&mut producer, "aborted"), ErrorCode::None);
-    assert_eq!(send_first_batch(&mut producer, "aborted"), ErrorCode::None, "a retry");
-    let abort = producer.end_request(false);
-    eventually(|| outcome(producer.client.ask(END_TXN, &abort).error_code));
+    assert_eq!(send(&producer, &mut connection, 0, "aborted"), STORED);
+    assert_eq!(send(&producer, &mut connection, 0, "aborted"), STORED, "a retry");
 
-    begin(&mut producer);
-    assert_eq!(send_first_batch(&mut producer, "next"), ErrorCode::OutOfOrderSequenceNumber);
+    abort_and_begin(&mut producer);
+    assert_eq!(send(&producer, &mut connection, 0, "next"), MUST_ABORT);
+    assert_eq!(send(&producer, &mut connection, 5, "gap"), Some(ErrorCode::OutOfOrderSequenceNumber));
     assert_eq!(operate(broker.bootstrap(), &format!("consume {TOPIC} -e --uncommitted")), "aborted\n");
+}
+
+#[test]
+fn a_delayed_batch_that_arrives_first_fails_the_next_transaction() {
+    for timestamp_type in ["CreateTime", "LogAppendTime"] {
+        let (broker, mut producer) = start(timestamp_type);
+        let [mut old, mut new] = [connect(&broker), connect(&broker)];
+        begin(&mut producer);
+        abort_and_begin(&mut producer);
+
+        assert_eq!(send(&producer, &mut old, 0, "late"), STORED, "it could be the next transaction's");
+        assert_eq!(send(&producer, &mut new, 0, "late"), STORED, "a retry");
+        assert_eq!(send(&producer, &mut new, 0, "next"), MUST_ABORT);
+    }
+}
+
+#[test]
+fn a_delayed_batch_that_arrives_second_closes_its_connection() {
+    let (broker, mut producer) = start("CreateTime");
+    let [mut oldest, mut older, mut old, mut new] = [(); 4].map(|()| connect(&broker));
+    begin(&mut producer);
+    abort_and_begin(&mut producer);
+
+    assert_eq!(send(&producer, &mut new, 0, "next"), STORED);
+    assert_eq!(send(&producer, &mut old, 1, "late"), CLOSED);
+    end(&mut producer, true);
+
+    begin(&mut producer);
+    assert_eq!(send(&producer, &mut older, 1, "later"), CLOSED);
+    assert_eq!(send(&producer, &mut oldest, 0, "latest"), CLOSED);
+    assert_eq!(send(&producer, &mut new, 1, "last"), STORED);
+    end(&mut producer, true);
+    await_output(broker.bootstrap(), &format!("consume {TOPIC} -e"), "next\nlast\n");
+}
+
+#[test]
+fn a_normal_abort_and_a_pool_of_newer_connections_close_nothing() {
+    let (broker, mut producer) = start("CreateTime");
+    let mut connection = connect(&broker);
+    begin(&mut producer);
+    assert_eq!(send(&producer, &mut connection, 0, "aborted"), STORED);
+    abort_and_begin(&mut producer);
+    assert_eq!(send(&producer, &mut connection, 1, "a"), STORED);
+
+    let mut pool = [connect(&broker), connect(&broker)];
+    for (sequence, value) in (2..).zip(["b", "c", "d", "e"]) {
+        assert_eq!(send(&producer, &mut pool[sequence as usize % 2], sequence, value), STORED);
+    }
+    end(&mut producer, true);
+    await_output(broker.bootstrap(), &format!("consume {TOPIC} -e"), "a\nb\nc\nd\ne\n");
+}
+
+fn add_group(producer: &mut Transactor) {
+    let request = AddOffsetsToTxnRequest::default()
+        .with_transactional_id(producer.id.clone())
+        .with_producer_id(producer.producer_id.0.into())
+        .with_producer_epoch(producer.epoch.0)
+        .with_group_id(text(GROUP).into());
+    eventually(|| outcome(producer.client.ask(3, &request).error_code));
+}
+
+/// Returns whether the offset is stored in the transaction.
+fn commit_offset(producer: &Transactor, connection: &mut Client, offset: i64) -> bool {
+    let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic =
+        TxnOffsetCommitRequestTopic::default().with_name(TopicName(text(TOPIC))).with_partitions(vec![partition]);
+    let request = TxnOffsetCommitRequest::default()
+        .with_transactional_id(producer.id.clone())
+        .with_group_id(text(GROUP).into())
+        .with_producer_id(producer.producer_id.0.into())
+        .with_producer_epoch(producer.epoch.0)
+        .with_topics(vec![topic]);
+    let response = connection.try_ask(TXN_OFFSET_COMMIT, &request);
+    response.is_ok_and(|response| response.topics[0].partitions[0].error_code == 0)
+}
+
+#[test]
+fn a_delayed_offset_does_not_replace_that_of_the_next_transaction() {
+    let (broker, mut producer) = start("CreateTime");
+    let [mut old, mut new] = [connect(&broker), connect(&broker)];
+    add_group(&mut producer);
+    end(&mut producer, false);
+    add_group(&mut producer);
+
+    assert!(commit_offset(&producer, &mut new, 10));
+    assert!(!commit_offset(&producer, &mut old, 99));
+    assert!(old.try_ask(3, &FindCoordinatorRequest::default()).is_err(), "the connection is closed");
+    assert!(commit_offset(&producer, &mut new, 11));
 }

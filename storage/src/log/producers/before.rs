@@ -16,6 +16,7 @@ impl ProducerState {
             let before = ProducerEntry {
                 batches: entry.batches.iter().filter(|batch| batch.last_offset < offset).copied().collect(),
                 transaction_first_offset: entry.transaction_first_offset.filter(|first| *first < offset),
+                aborts: None,
                 ..*entry
             };
             let had_marker = before.coordinator_epoch != -1 || entry.batches.is_empty();

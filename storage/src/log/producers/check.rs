@@ -71,7 +71,9 @@ impl ProducerState {
         if claim.epoch_per_transaction && begins_late {
             return Err(ErrorCode::OutOfOrderSequenceNumber);
         }
-        if claim.lowest_sequence.is_some_and(|lowest| header.base_sequence > lowest) {
+        // Stored batches decide the order alone. The lowest sequence may be that of a delayed batch, which is never retried.
+        let has_batches = entry.is_some_and(|entry| entry.epoch == header.producer_epoch && !entry.batches.is_empty());
+        if !has_batches && claim.lowest_sequence.is_some_and(|lowest| header.base_sequence > lowest) {
             return Err(ErrorCode::OutOfOrderSequenceNumber);
         }
         if !entry.is_none_or(|entry| entry.expects(header)) {

@@ -14,12 +14,14 @@ use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 use super::transactions::Control;
 use crate::Stride;
 
+mod abort;
 mod before;
 mod check;
 mod expiry;
 mod saved;
 mod snapshot;
 
+pub use self::abort::{Aborts, Superseded};
 pub use self::check::{Claim, SequenceCheck};
 pub use self::expiry::expire_producers;
 use self::saved::Saved;
@@ -55,7 +57,7 @@ impl ProducerBatch {
     }
 }
 
-/// The state of one producer id. It is identical on all replicas, except for `written_at`.
+/// The state of one producer id. It is identical on all replicas, except for `written_at` and `aborts`.
 #[derive(Clone, Debug)]
 pub struct ProducerEntry {
     pub epoch: ProducerEpoch,
@@ -66,6 +68,8 @@ pub struct ProducerEntry {
     pub coordinator_epoch: i32,
     /// First offset of the open transaction.
     pub transaction_first_offset: Option<KafkaOffset>,
+    /// Set once this node has seen an abort in `epoch`.
+    pub aborts: Option<Rc<Aborts>>,
 }
 
 /// The state needed to undo a recorded batch.
@@ -171,6 +175,7 @@ impl ProducerState {
                     written_at: TimestampMs::NONE,
                     coordinator_epoch: MIRRORED,
                     transaction_first_offset: Some(first),
+                    aborts: None,
                 };
                 self.insert(id, entry);
             }
@@ -224,7 +229,12 @@ impl ProducerState {
         } else if loses_batches || transaction_first_offset != entry.transaction_first_offset {
             self.insert(
                 id,
-                ProducerEntry { batches: newest.into_iter().collect(), transaction_first_offset, ..*entry },
+                ProducerEntry {
+                    batches: newest.into_iter().collect(),
+                    transaction_first_offset,
+                    aborts: None,
+                    ..*entry
+                },
             );
         }
     }
@@ -280,6 +290,12 @@ impl ProducerEntry {
         self.coordinator_epoch == MIRRORED
     }
 
+    /// Whether the batch begins with a sequence that the producer has already stored. Sequences wrap.
+    pub fn has_sequence_of(&self, header: &BatchHeader) -> bool {
+        let last = self.batches.back().filter(|_| header.producer_epoch == self.epoch);
+        last.is_some_and(|last| decrement_sequence(last.last_sequence, header.base_sequence.max(0)) < i32::MAX / 2)
+    }
+
     /// The state before the producer's first batch.
     fn new(header: &BatchHeader) -> Self {
         Self {
@@ -288,6 +304,7 @@ impl ProducerEntry {
             written_at: TimestampMs::NONE,
             coordinator_epoch: -1,
             transaction_first_offset: None,
+            aborts: None,
         }
     }
 
@@ -296,6 +313,7 @@ impl ProducerEntry {
         if self.epoch != header.producer_epoch || self.is_mirrored() && header.base_sequence == 0 {
             self.epoch = header.producer_epoch;
             self.batches.clear();
+            self.aborts = None;
         }
         self.coordinator_epoch = self.coordinator_epoch.max(-1);
         self.written_at = now;

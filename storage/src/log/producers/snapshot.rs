@@ -106,7 +106,14 @@ fn kafka_entry(rest: &mut &[u8]) -> (ProducerId, ProducerEntry) {
     let transaction_first_offset = known(rest.get_i64());
     let batch = ProducerBatch { last_sequence, last_offset, offset_delta, timestamp };
     let batches = if last_offset.0 >= 0 { VecDeque::from([batch]) } else { VecDeque::new() };
-    let entry = ProducerEntry { epoch, batches, written_at: timestamp, coordinator_epoch, transaction_first_offset };
+    let entry = ProducerEntry {
+        epoch,
+        batches,
+        written_at: timestamp,
+        coordinator_epoch,
+        transaction_first_offset,
+        aborts: None,
+    };
     (id, entry)
 }
 
@@ -147,5 +154,5 @@ fn decode_entry(reader: &mut Reader) -> Result<ProducerEntry, CodecError> {
             timestamp: TimestampMs(reader.i64("batch timestamp")?),
         });
     }
-    Ok(ProducerEntry { epoch, batches, written_at, coordinator_epoch, transaction_first_offset })
+    Ok(ProducerEntry { epoch, batches, written_at, coordinator_epoch, transaction_first_offset, aborts: None })
 }

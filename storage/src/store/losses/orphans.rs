@@ -291,7 +291,7 @@ impl Store {
 
         let mut state = Rope::new();
         log.borrow().encode_state(&mut state);
-        let taken = self.take_parked(group, ParkedLog(state.into_bytes())).await;
+        let taken = self.take_parked(group, ParkedLog { encoded: state.into_bytes(), aborts: Vec::new() }).await;
         self.resume(group);
         if !matches!(taken, Ok(true)) {
             // A checkpoint may have the log all the same, so its removal needs a record.

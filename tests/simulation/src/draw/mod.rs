@@ -3,6 +3,7 @@
 pub(super) mod choices;
 mod coverage;
 pub(super) mod crowd;
+mod delayed_batches;
 mod features;
 mod limits;
 mod needs;

@@ -23,7 +23,7 @@ pub(super) type Opening = fn(&mut Run) -> Verdict;
 /// This name puts its replicas on the drive that can die.
 const TOPIC: &str = "opened";
 const TOPIC_ID: Uuid = Uuid::from_u64_pair(u64::MAX, 0);
-const REPLICAS: [i32; 3] = [0, 1, 2];
+pub(super) const REPLICAS: [i32; 3] = [0, 1, 2];
 /// The host of a sole replica.
 const HOST: usize = 3;
 const SEGMENT_BYTES: u64 = 1000;
@@ -61,13 +61,13 @@ pub(super) fn run(draw: &Draw, opening: Opening) -> Verdict {
 }
 
 /// The partition of an opening, with a transactional producer and another.
-struct Subject {
-    group: GroupId,
+pub(super) struct Subject {
+    pub(super) group: GroupId,
     clients: [Client; 2],
 }
 
 impl Subject {
-    fn create(run: &mut Run, replicas: &[i32], configs: BTreeMap<String, String>) -> Result<Self, String> {
+    pub(super) fn create(run: &mut Run, replicas: &[i32], configs: BTreeMap<String, String>) -> Result<Self, String> {
         let assignments = vec![replicas.to_vec()];
         let create =
             Command::CreateTopic { name: TOPIC.to_owned(), id: TOPIC_ID, internal: false, assignments, configs };

@@ -124,15 +124,31 @@ where
     K: ReplyKind<Response = Response>,
     F: FnOnce(&mut GroupShard, &Caller<K>, Now) -> Vec<Effect> + Send + 'static,
 {
+    tell_if(context, group, |_, _| Ok(()), handle).await
+}
+
+/// Like [`tell`], after `check` has passed on the core that owns the shard's partition.
+pub async fn tell_if<K, F>(
+    context: &Context,
+    group: &str,
+    check: impl FnOnce(&Core, GroupId) -> Result<(), ErrorCode> + Send + 'static,
+    handle: F,
+) -> Result<K::Body, ErrorCode>
+where
+    K: ReplyKind<Response = Response>,
+    F: FnOnce(&mut GroupShard, &Caller<K>, Now) -> Vec<Effect> + Send + 'static,
+{
     let shard = shard_of(&context.core, group)?;
     let (version, client_id) = (context.version, context.client_id.clone().unwrap_or_default());
     let client_host = context.client.java_host();
     let rights = context.rights();
     let owner = context.core.owner(shard);
-    let asked = context.core.on(owner, move |core: Core| {
+    let asked = context.core.on(owner, move |core: Core| async move {
+        check(&core, shard)?;
         core.ask_shard(shard, move |shard: &mut GroupShard, token, now| {
             handle(shard, &Caller { token, version, client_id, client_host, rights }, now)
         })
+        .await
     });
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }

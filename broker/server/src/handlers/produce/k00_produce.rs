@@ -198,6 +198,7 @@ fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
                         slot: (topic_slot, slot),
                         group: info.group,
                         transactional,
+                        connected_at: transactional::connected_at(context, transactional),
                         records,
                         guard: None,
                         checked: None,
@@ -266,6 +267,9 @@ async fn finish(
         }
     }
     context.note_errors(&response);
+    if let Some(reason) = transactional::reason_to_close(&response) {
+        return Answer::Close(reason);
+    }
     if acks == 0 {
         return finish_unacknowledged(&response);
     }

@@ -6,6 +6,8 @@
 //! - The partition's owner first issues a guard, which ties the coordinator's response to this verification.
 //! - A transaction that is already open on the partition needs no verification.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use futures::future;
 use thalweg_coordinator::Guard;
@@ -17,7 +19,7 @@ use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ProducerId, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
-use thalweg_replica::partition::Beginning;
+use thalweg_replica::partition::{Beginning, SUPERSEDED};
 
 use super::k00_produce::{Items, items_of};
 use crate::append::Item;
@@ -40,6 +42,18 @@ pub fn beginning(version: i16, records: &Bytes) -> Option<Beginning> {
         sequence: header.base_sequence,
         epoch_per_transaction: version >= ADDS_PARTITIONS_FROM,
     })
+}
+
+/// The opening of the connection, if the batch's epoch does not tell its transaction from an aborted one.
+pub fn connected_at(context: &Context, beginning: Option<Beginning>) -> Option<Instant> {
+    beginning.is_some_and(|beginning| !beginning.epoch_per_transaction).then_some(context.client.opened)
+}
+
+/// The message of a partition that has found the connection superseded.
+pub fn reason_to_close(response: &ProduceResponse) -> Option<String> {
+    let mut slots = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    let superseded = slots.find(|slot| slot.error_code == SUPERSEDED.code())?;
+    Some(superseded.error_message.as_deref().unwrap_or_default().to_owned())
 }
 
 /// A batch without a producer id has no transaction to verify.

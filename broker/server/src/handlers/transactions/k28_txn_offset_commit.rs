@@ -1,7 +1,8 @@
 //! TxnOffsetCommit
 //!
 //! Behaviour: commits offsets within a transaction, and responds once they are durable. The offsets become visible when
-//! the transaction commits. The transaction coordinator verifies the partition first, as for Produce.
+//! the transaction commits. The transaction coordinator verifies the partition first, as for Produce. A commit that
+//! may belong to an aborted transaction closes its connection (docs/adr/0074-delayed-batches.md).
 //!
 //! Version notes:
 //! - v2 leader epochs; v3 member, instance and generation are checked (KIP-447)
@@ -17,7 +18,8 @@ use thalweg_protocol::messages::txn_offset_commit_response::{
 };
 use thalweg_protocol::messages::{TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
-use thalweg_replica::partition::Beginning;
+use thalweg_raft_types::GroupId;
+use thalweg_replica::partition::{Beginning, SUPERSEDED};
 
 use super::verification::{self, Abilities, Named, Patience};
 use crate::coordination::locate;
@@ -98,10 +100,23 @@ async fn store(context: &Context, request: TxnOffsetCommitRequest) -> Result<Txn
     }
     let guard = vouch(context, &request).await?;
     let group = request.group_id.0.clone();
-    let asked = groups::tell(context, &group, move |shard, caller, now| {
+    let (producer, epoch) = (ProducerId(request.producer_id.0), ProducerEpoch(request.producer_epoch));
+    let connected_at = (context.version < ADDS_GROUP_FROM).then_some(context.client.opened);
+    let admit = move |core: &Core, shard: GroupId| {
+        let Some(connected_at) = connected_at else { return Ok(()) };
+        core.with_partition(shard, |partition| partition.admit_connection(producer, epoch, connected_at))
+            .unwrap_or(Ok(()))
+    };
+    let asked = groups::tell_if(context, &group, admit, move |shard, caller, now| {
         shard.commit_in_transaction(&request, guard, caller, now)
     });
-    asked.await
+    match asked.await {
+        Err(SUPERSEDED) => {
+            context.client.abort.abort();
+            Err(ErrorCode::CoordinatorNotAvailable)
+        }
+        stored => stored,
+    }
 }
 
 /// Verifies the commit with the transaction coordinator. Returns the guard, or `None` if no verification is needed.
