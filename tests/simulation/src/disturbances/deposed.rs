@@ -68,11 +68,13 @@ impl Run {
             // A recovery begins another history, which promises nothing about the earlier one.
             let peers = leaders.iter().filter(|other| other.history(group) == core.history(group));
             let commits = peers.filter_map(|peer| peer.replicas.with(group, |partition| partition.committed_offset()));
+            let committed = commits.max().unwrap();
+            let end = core.partition(group).unwrap().borrow().high_watermark();
             self.end_reads.push(EndRead {
                 node: core.birth.node,
                 group,
-                end: core.partition(group).unwrap().borrow().high_watermark(),
-                committed: commits.max().unwrap(),
+                end,
+                committed,
                 proof: core.prove_leadership(group),
             });
         }
