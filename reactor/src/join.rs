@@ -3,7 +3,8 @@
 use std::cell::RefCell;
 use std::pin::Pin;
 
-use futures::{FutureExt as _, StreamExt as _, stream};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 
 use crate::yield_if_due;
 
@@ -12,7 +13,7 @@ type Erased<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
 /// The size of the futures that [`join_bounded`] runs at once.
 const BOUNDED_BYTES: usize = 1 << 20;
 /// A longer list lets other tasks run.
-const SHORT_LIST_MAX: usize = 64;
+const SHORT_LIST_MAX: usize = 16;
 
 /// Like `futures::future::join_all`, at the cost of an allocation for each future. That function is compiled again for
 /// each type of future, in about 10 KB of code. This one shares it, which shortens the broker's build.
@@ -49,17 +50,40 @@ pub async fn join_at_most<F: Future>(count: usize, futures: impl IntoIterator<It
         }))
     });
     run(count.max(1), &mut erased).await;
-    outputs.take().into_iter().flatten().collect()
+
+    let slots = outputs.take();
+    let mut outputs = Vec::with_capacity(slots.len());
+    for (at, slot) in slots.into_iter().enumerate() {
+        pace(at).await;
+        outputs.extend(slot);
+    }
+    outputs
 }
 
 async fn run(count: usize, futures: &mut dyn Iterator<Item = Erased<'_>>) {
-    let mut running = stream::iter(futures).buffer_unordered(count);
-    let mut done = 0_usize;
+    let mut running = FuturesUnordered::new();
+    let mut done = 0;
+    for (started, future) in futures.enumerate() {
+        pace(started).await;
+        running.push(future);
+        if running.len() == count {
+            running.next().await;
+        }
+        // The new future takes its first step now. Otherwise thousands would take theirs in one poll.
+        while let Some(Some(())) = running.next().now_or_never() {
+            done += 1;
+            pace(done).await;
+        }
+    }
     while running.next().await.is_some() {
         done += 1;
-        if done >= SHORT_LIST_MAX {
-            yield_if_due().await;
-        }
+        pace(done).await;
+    }
+}
+
+async fn pace(position: usize) {
+    if position >= SHORT_LIST_MAX {
+        yield_if_due().await;
     }
 }
 
@@ -86,6 +110,9 @@ mod tests {
             async move {
                 if let Err(receiver) = end {
                     _ = receiver.await;
+                    for _ in 0..100 {
+                        crate::yield_now().await;
+                    }
                 }
                 alive.update(|count| count - 1);
                 number
@@ -93,5 +120,18 @@ mod tests {
         });
         assert_eq!(block_on(join_at_most(8, futures)), (0..1000).collect::<Vec<_>>());
         assert_eq!(most.get(), 8);
+    }
+
+    #[test]
+    fn each_future_starts_before_the_next_is_created() {
+        let started = &Cell::new(0);
+        let futures = (0..100).map(|number| {
+            assert_eq!(started.get(), number);
+            async move {
+                started.update(|count| count + 1);
+                crate::yield_now().await;
+            }
+        });
+        assert_eq!(block_on(join_bounded(futures)).len(), 100);
     }
 }
