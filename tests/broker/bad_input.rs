@@ -4,6 +4,7 @@
 mod batches;
 mod extremes;
 mod frames;
+mod long_lists;
 mod nodes;
 mod random;
 mod recompression;

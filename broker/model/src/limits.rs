@@ -344,6 +344,23 @@ pub const SHARE_SESSION_PARTITIONS_MAX: usize = 20_000;
 /// Records per ShareFetch response, even if the client requests more.
 pub const SHARE_FETCH_RECORDS_MAX: i64 = 100_000;
 
+/// The length of a client's regular expression. Its compilation takes up to a thousand times as much memory.
+pub const PATTERN_LENGTH_MAX: usize = 4096;
+
+/// Clients' regular expressions that one core has workers compile or match at once.
+pub const PATTERNS_AT_ONCE_MAX: usize = 2;
+
+/// The elements and the size of a request that a group's coordinator handles in one step. A member's record with more
+/// would not fit a batch of the default size.
+pub const MEMBER_REQUEST_ELEMENTS_MAX: usize = 100_000;
+pub const MEMBER_REQUEST_SIZE_MAX_BYTES: usize = 16 << 20;
+
+/// A group's id times the partitions of a request. Each partition's key and record repeat the id.
+pub const REPEATED_GROUP_ID_MAX_BYTES: usize = 16 << 20;
+
+/// The batches of acknowledgements or of delivery states for one share-partition in one request.
+pub const SHARE_BATCHES_MAX: usize = 32_768;
+
 /// Memory for one compiled regex from a client.
 pub const PATTERN_SIZE_MAX_BYTES: usize = 1024 * 1024;
 

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::DecodeError;
 use crate::Few;
 use crate::messages::ApiKey;
-use crate::shape::guard::{ELEMENTS_MAX, GuardError, plain_len};
+use crate::shape::guard::{ELEMENTS_MAX, GuardError, STRING_MAX_BYTES, plain_len};
 use crate::types::PartitionIndex;
 use crate::wire::{Reader, WireError};
 
@@ -23,6 +23,8 @@ const FLEXIBLE_FROM: i16 = 9;
 const TOPIC_IDS_FROM: i16 = 13;
 /// The size of a topic without a name or partitions, with compact lengths.
 const ELEMENT_LEN_MIN: usize = 3;
+/// So many bytes of a name count as a further element. No topic's name is that long.
+const ELEMENT_TEXT_BYTES: usize = 256;
 
 /// The content of a Produce request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,12 +58,20 @@ impl ProduceBody {
     /// If the bytes do not begin with a Produce request of that version. Allocations are bounded by the size of the
     /// input.
     pub fn read(body: &Bytes, version: i16) -> Result<Self, DecodeError> {
+        Self::read_at_most(ELEMENTS_MAX, body, version)
+    }
+
+    /// Like [`Self::read`], with a lower limit on the topics, partitions and tagged fields.
+    ///
+    /// # Errors
+    /// Also with [`GuardError::TooManyElements`], before the memory for those elements is allocated.
+    pub fn read_at_most(elements_max: usize, body: &Bytes, version: i16) -> Result<Self, DecodeError> {
         let api_key = ApiKey::Produce as i16;
         if !VERSIONS.contains(&version) {
             return Err(DecodeError::Message { api_key, version, reason: "the version is unknown".to_owned() });
         }
         let reader = Reader::new(body);
-        let mut body = Body { whole: body, reader, version, elements_left: ELEMENTS_MAX };
+        let mut body = Body { whole: body, reader, version, elements_max, elements_left: elements_max };
         body.read().map_err(|source| DecodeError::Shape { api_key, version, source })
     }
 }
@@ -70,6 +80,7 @@ struct Body<'a> {
     whole: &'a Bytes,
     reader: Reader<'a>,
     version: i16,
+    elements_max: usize,
     elements_left: usize,
 }
 
@@ -121,6 +132,10 @@ impl Body<'_> {
     fn string(&mut self) -> Result<Option<StrBytes>, GuardError> {
         let size = if self.flexible() { self.length()? } else { plain_len(i64::from(self.reader.i16()?))? };
         let Some(size) = size else { return Ok(None) };
+        if size > STRING_MAX_BYTES {
+            return Err(GuardError::LongString { size_bytes: size });
+        }
+        self.spend(size / ELEMENT_TEXT_BYTES)?;
         let text = self.whole.slice_ref(self.reader.take(size)?);
         StrBytes::from_utf8(text).map(Some).map_err(|_| GuardError::NotText)
     }
@@ -144,7 +159,7 @@ impl Body<'_> {
 
     fn spend(&mut self, elements: usize) -> Result<(), GuardError> {
         let left = self.elements_left.checked_sub(elements);
-        self.elements_left = left.ok_or(GuardError::TooManyElements { limit: ELEMENTS_MAX })?;
+        self.elements_left = left.ok_or(GuardError::TooManyElements { limit: self.elements_max })?;
         Ok(())
     }
 }

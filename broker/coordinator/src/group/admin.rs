@@ -1,12 +1,13 @@
 //! ListGroups, DescribeGroups, DeleteGroups.
 
 use std::collections::HashSet;
+use std::ops::Range;
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::delete_groups_response::DeletableGroupResult;
 use thalweg_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use thalweg_protocol::messages::list_groups_response::ListedGroup;
 use thalweg_protocol::messages::{GroupId, ListGroupsRequest};
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::ErrorCode;
 use super::append::{Change, Completion};
@@ -32,8 +33,8 @@ const STREAMS_TYPE: &str = "streams";
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 6;
 
 impl GroupShard {
-    /// Lists this shard's groups for a ListGroups request.
-    pub fn list(&self, request: &ListGroupsRequest) -> Result<Vec<ListedGroup>, ErrorCode> {
+    /// Lists the groups at these positions for a ListGroups request. A removal moves the last group into its place.
+    pub fn list(&self, request: &ListGroupsRequest, positions: Range<usize>) -> Result<Vec<ListedGroup>, ErrorCode> {
         self.check_serving()?;
         // Sets keep the cost per group constant, however long the client's filters are.
         let set = |filter: &[StrBytes]| -> HashSet<String> {
@@ -42,7 +43,7 @@ impl GroupShard {
         let (types, states) = (set(&request.types_filter), set(&request.states_filter));
         let wanted =
             |filter: &HashSet<String>, name: &str| filter.is_empty() || filter.contains(&name.to_ascii_lowercase());
-        let groups = self.groups.values().map(Group::listed);
+        let groups = self.groups.values().skip(positions.start).take(positions.len()).map(Group::listed);
         let matching = groups.filter(|group| wanted(&types, &group.group_type) && wanted(&states, &group.group_state));
         Ok(matching.collect())
     }
@@ -63,7 +64,7 @@ impl GroupShard {
                 }
                 let known = found.is_some_and(Group::is_modern);
                 let what = if known { "is not a classic group" } else { "not found" };
-                let message = StrBytes::from_string(format!("Group {} {what}.", id.0));
+                let message = StrBytes::from_string(format!("Group {} {what}.", Quoted(id.as_str())));
                 dead.with_error_code(ErrorCode::GroupIdNotFound.code()).with_error_message(Some(message))
             }
         }

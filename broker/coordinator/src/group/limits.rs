@@ -18,6 +18,9 @@ pub(crate) const MEMBER_PROTOCOLS_MAX: usize = 64;
 /// whole group's record must fit the topic's `max.message.bytes`.
 pub(crate) const MEMBER_METADATA_SIZE_MAX_BYTES: usize = 4 * 1024 * 1024;
 
+/// Entries of a list in a classic member's subscription. With more, the coordinator treats it as unreadable.
+pub(crate) const SUBSCRIPTION_ENTRIES_MAX: usize = 100_000;
+
 /// Members of one group, regardless of `group.max.size`. This bounds every loop over a group's members.
 pub(crate) const GROUP_MEMBERS_MAX: usize = 10_000;
 

@@ -44,10 +44,11 @@ mod weight;
 pub mod wire;
 
 pub use caller::Caller;
-pub use consumer::{Assignor, ConsumerConfig, MigrationPolicy, TopicRegex};
+pub use consumer::{Assignor, ConsumerConfig, MigrationPolicy, RegexMatches, RegexSearch, TopicRegex};
 pub use context::GroupConfig;
 pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat, replies};
 pub use links::{ROLL_CALL_MS, each_staged};
+pub use offsets::fetch::OffsetCursor;
 pub use readable::{Readable, readable};
 pub use shard::GroupShard;
 pub use share::ShareConfig;

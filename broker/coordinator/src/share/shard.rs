@@ -308,7 +308,8 @@ impl ShareStateShard {
 
     /// The durable state of a group's share-partitions.
     pub fn of_group<'a>(&'a self, group: &'a str) -> impl Iterator<Item = (&'a StateKey, &'a State)> {
-        self.durable.iter().filter(move |(key, _)| &*key.group == group)
+        let first = StateKey { group: crate::own(group), topic: uuid::Uuid::nil(), partition: i32::MIN };
+        self.durable.range(first..).take_while(move |(key, _)| &*key.group == group)
     }
 
     /// Returns the error for requests unless the shard is serving.

@@ -1,6 +1,7 @@
 //! DescribeTransactions and ListTransactions.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use regex::Regex;
 use thalweg_protocol::{ProducerId, StrBytes, TimestampMs};
@@ -51,7 +52,15 @@ impl Filter {
         self.states.as_ref().is_none_or(|states| states.contains(&current.state))
             && (self.producer_ids.is_empty() || self.producer_ids.contains(&current.producer.id))
             && self.duration_ms.is_none_or(|duration_ms| running_ms > duration_ms)
-            && self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(&transaction.id))
+    }
+
+    /// Applies the pattern. That can take long, so it is no part of [`TransactionShard::list`].
+    #[must_use]
+    pub fn keep_matching(&self, mut listed: Vec<Listed>) -> Vec<Listed> {
+        if let Some(pattern) = &self.pattern {
+            listed.retain(|transaction| pattern.is_match(&transaction.id));
+        }
+        listed
     }
 }
 
@@ -81,10 +90,12 @@ impl TransactionShard {
         counts
     }
 
-    /// Lists the transactional ids that pass the filter.
-    pub fn list(&self, filter: &Filter, now: Now) -> Result<Vec<Listed>, ErrorCode> {
+    /// Lists the transactional ids at these positions that pass the filter, apart from its pattern. A removal moves
+    /// other ids only to lower positions.
+    pub fn list(&self, filter: &Filter, positions: Range<usize>, now: Now) -> Result<Vec<Listed>, ErrorCode> {
         self.check_serving()?;
-        let passing = self.transactions.values().filter(|transaction| filter.passes(transaction, now.date));
+        let page = self.transactions.values().skip(positions.start).take(positions.len());
+        let passing = page.filter(|transaction| filter.passes(transaction, now.date));
         let listed = passing.map(|transaction| Listed {
             id: transaction.id.clone(),
             producer_id: transaction.current.producer.id,

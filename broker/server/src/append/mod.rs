@@ -12,6 +12,7 @@
 //! ```
 
 pub(crate) mod own;
+mod record_errors;
 mod timing;
 
 use std::time::{Duration, Instant};
@@ -24,11 +25,12 @@ use thalweg_protocol::Few;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::ProduceRejection;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{before, spawn, yield_now};
+use thalweg_reactor::{before, spawn, yield_if_due, yield_now};
 use thalweg_replica::partition::{
     ACKS_ALL, ACKS_LEADER, Admitted, Appended, Beginning, Checked, Completion, Produced, Sent,
 };
 
+pub(crate) use self::record_errors::RecordErrors;
 use self::timing::Stopwatch;
 pub(crate) use self::timing::Timing;
 use crate::cores::Core;
@@ -37,6 +39,8 @@ use crate::cores::Core;
 const ADMISSION_TIME_MIN: Duration = Duration::from_secs(5);
 /// A request lets other tasks run after this time. A small one can decompress to gigabytes.
 const SLICE_TIME_MAX: Duration = Duration::from_millis(5);
+/// A slice of a long list reserves room for so many items.
+const SLICE_CAPACITY: usize = 256;
 
 /// One partition's records, on their way to the owner.
 pub struct Item {
@@ -87,8 +91,9 @@ pub(crate) fn execute(
 ) -> impl Future<Output = Part> {
     let mut items = items.into_iter();
     let mut slices = Vec::new();
+    let mut errors = RecordErrors::default();
     if core.replicas.admission.is_open(&core.store) {
-        let slice = append_slice(core.clone(), &mut items, acks, timeout, admitted);
+        let slice = append_slice(core.clone(), &mut items, acks, timeout, admitted, &mut errors);
         if items.len() == 0 {
             return Either::Left(slice);
         }
@@ -102,18 +107,19 @@ pub(crate) fn execute(
         let turn = core.replicas.admission.wait(&core.store, began + timeout.max(ADMISSION_TIME_MIN), leads_any).await;
         while items.len() > 0 {
             // The turn keeps later requests behind this one.
-            if turn.is_some() && !slices.is_empty() {
+            if !slices.is_empty() {
                 yield_now().await;
             }
             let admitted = if turn.is_some() && !core.shared.is_stopping() { admitted } else { Admitted::Never };
             let time_left = timeout.saturating_sub(began.elapsed());
-            slices.push(append_slice(core.clone(), &mut items, acks, time_left, admitted));
+            slices.push(append_slice(core.clone(), &mut items, acks, time_left, admitted, &mut errors));
         }
         drop(turn);
 
         let mut whole = Part::default();
         for slice in slices {
             whole.extend(slice.await);
+            yield_if_due().await;
         }
         let _ = sender.send(whole);
     };
@@ -129,14 +135,15 @@ fn append_slice(
     acks: i16,
     timeout: Duration,
     admitted: Admitted,
+    errors: &mut RecordErrors,
 ) -> impl Future<Output = Part> + use<> {
     let ends_at = (items.len() > 1).then(|| Instant::now() + SLICE_TIME_MAX);
     let (now, durable) = (core.now(), Completion::default());
     let (group, commits) =
         (items.as_slice().first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
-    let mut pending = Few::with_capacity(items.len());
+    let mut pending = Few::with_capacity(items.len().min(SLICE_CAPACITY));
     for Item { slot, group, records, guard, checked, connected_at, .. } in items {
-        let produced = core.with_partition(group, |partition| {
+        let mut produced = core.with_partition(group, |partition| {
             let sent = Sent { records: &records, acks, guard, checked, admitted, connected_at };
             let produced = partition.produce(&core, sent, now);
             if let Produced::Pending(..) = &produced {
@@ -147,6 +154,9 @@ fn append_slice(
             }
             produced
         });
+        if let Some(Produced::Rejected(rejection)) = &mut produced {
+            errors.limit(rejection);
+        }
         pending.push((slot, produced.ok_or_else(|| core.why_missing(group))));
         if ends_at.is_some_and(|end| Instant::now() >= end) {
             break;

@@ -1,7 +1,7 @@
 //! Share sessions (KIP-932). A session stores a member's partitions and orders its requests. A hash of the group id and
 //! member id selects the session's core, regardless of the connection's core.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -116,8 +116,9 @@ impl ShareSessions {
             return Err(ErrorCode::InvalidShareSessionEpoch);
         }
         session.add(named, &self.memory)?;
-        for partition in forgotten {
-            session.partitions.shift_remove(partition);
+        if !forgotten.is_empty() {
+            let forgotten: HashSet<&TopicIndex> = forgotten.iter().collect();
+            session.partitions.retain(|partition| !forgotten.contains(partition));
         }
         session.epoch = if epoch == i32::MAX { INITIAL_EPOCH + 1 } else { epoch + 1 };
         session.used = now;

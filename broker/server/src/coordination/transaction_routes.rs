@@ -7,9 +7,13 @@ use thalweg_coordinator::{Now, ReplyKind, ReplyTo};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::yield_if_due;
 
 use crate::coordination::locate;
 use crate::cores::Core;
+
+/// A longer list takes several steps of the shard.
+const PARTITIONS_PER_STEP_MAX: usize = 2000;
 
 /// The Raft group of a transactional id's partition. If the topic is missing, NOT_COORDINATOR makes the client send
 /// FindCoordinator, which creates it.
@@ -50,7 +54,7 @@ where
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
 
-/// Adds all partitions to the transaction, or none.
+/// Adds partitions to the transaction. After an error some may be in it, and only get a needless marker.
 pub async fn add_partitions(
     core: &Core,
     id: &str,
@@ -58,11 +62,17 @@ pub async fn add_partitions(
     partitions: Vec<TopicPartition>,
     version: TransactionVersion,
 ) -> ErrorCode {
-    let of = id.to_owned();
-    let asked =
-        ask(core, id, move |shard, token, now| shard.add_partitions(&of, producer, &partitions, version, token, now));
-    match asked.await {
-        Ok(code) | Err(code) => code,
+    let mut partitions = partitions.into_iter();
+    loop {
+        let of = id.to_owned();
+        let some: Vec<_> = partitions.by_ref().take(PARTITIONS_PER_STEP_MAX).collect();
+        let asked =
+            ask(core, id, move |shard, token, now| shard.add_partitions(&of, producer, &some, version, token, now));
+        let (Ok(code) | Err(code)) = asked.await;
+        if code != ErrorCode::None || partitions.len() == 0 {
+            return code;
+        }
+        yield_if_due().await;
     }
 }
 
@@ -73,9 +83,19 @@ pub async fn verify_partitions(
     producer: Producer,
     partitions: Vec<TopicPartition>,
 ) -> Vec<ErrorCode> {
-    let (of, count) = (id.to_owned(), partitions.len());
-    let asked = ask(core, id, move |shard, token, now| shard.verify_partitions(&of, producer, &partitions, token, now));
-    asked.await.unwrap_or_else(|code| vec![code; count])
+    let mut partitions = partitions.into_iter();
+    let mut codes = Vec::new();
+    loop {
+        let of = id.to_owned();
+        let some: Vec<_> = partitions.by_ref().take(PARTITIONS_PER_STEP_MAX).collect();
+        let count = some.len();
+        let asked = ask(core, id, move |shard, token, now| shard.verify_partitions(&of, producer, &some, token, now));
+        codes.extend(asked.await.unwrap_or_else(|code| vec![code; count]));
+        if partitions.len() == 0 {
+            return codes;
+        }
+        yield_if_due().await;
+    }
 }
 
 pub fn partition(topic: &TopicName, index: i32) -> TopicPartition {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use thalweg_model::config::Config;
 use thalweg_model::lending::Stake;
 use thalweg_model::limits::{
-    ADMINISTRATIONS_AT_ONCE_MAX, LARGE_FRAME_BYTES, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES,
-    TLS_HANDSHAKES_AT_ONCE_MAX,
+    ADMINISTRATIONS_AT_ONCE_MAX, LARGE_FRAME_BYTES, PATTERNS_AT_ONCE_MAX, RECOMPRESSIONS_AT_ONCE_MAX,
+    STRANGERS_MEMORY_BYTES, TLS_HANDSHAKES_AT_ONCE_MAX,
 };
 use thalweg_reactor::Budget;
 use tokio::sync::Semaphore;
@@ -52,8 +52,8 @@ pub(crate) struct Budgets {
     pub(crate) handshakes: Budget,
     /// Produce requests that worker threads compress.
     pub(crate) recompressions: Budget,
-    /// DescribeProducers responses in the making, whose size is not known beforehand.
-    pub(crate) producer_lists: Budget,
+    /// Clients' regular expressions on worker threads.
+    pub(crate) patterns: Budget,
     pub(crate) measured_offsets: RefCell<Stake>,
     /// State memory that housekeeping counts.
     pub(crate) counted: RefCell<Counted>,
@@ -81,7 +81,7 @@ impl Budgets {
             reports: Arc::new(Semaphore::new(1)),
             handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
             recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
-            producer_lists: Budget::new(1),
+            patterns: Budget::new(PATTERNS_AT_ONCE_MAX),
             measured_offsets: RefCell::new(Stake::new(MEASURED_OFFSETS_MAX / cores, cores)),
             counted: RefCell::default(),
         }

@@ -1,7 +1,10 @@
 //! Splits a request's partitions by owner, and merges the owners' results in request order.
 
+use std::sync::Arc;
+
 use futures::FutureExt as _;
 use thalweg_model::CoreId;
+use thalweg_model::metadata::Topic;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
@@ -9,8 +12,8 @@ use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, join_bounded};
 use thalweg_replica::collections::Grouped;
-use thalweg_storage::Stride;
 
+use super::stepwise::{self, Pace};
 use super::topics;
 use crate::cores::Core;
 use crate::request::Context;
@@ -20,6 +23,12 @@ pub struct Asked<Q> {
     pub topic: TopicName,
     pub partition: i32,
     pub question: Q,
+}
+
+/// The Raft group of a partition, from the result of its topic's lookup.
+pub fn group_of(topic: &Result<Arc<Topic>, ErrorCode>, index: i32) -> Result<GroupId, ErrorCode> {
+    let topic = topic.as_ref().map_err(|code| *code)?;
+    topic.partition(PartitionIndex(index)).map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 /// Sends each owner its partitions in one hop, and returns the results in the order of `asked`. A partition gets an
@@ -40,13 +49,15 @@ where
 {
     let mut answers: Vec<Option<Result<A, ErrorCode>>> = Vec::with_capacity(asked.len());
     let mut by_owner: Grouped<CoreId, (usize, GroupId, Q)> = Grouped::default();
-    let mut stride = Stride::default();
+    let mut pace = Pace::default();
+    let mut last: Option<(&TopicName, Result<Arc<Topic>, ErrorCode>)> = None;
     for (slot, Asked { topic, partition, question }) in asked.iter().enumerate() {
-        stride.advance().await;
-        let info = topics::find(context, needed, false, topic, uuid::Uuid::nil()).and_then(|topic| {
-            let info = topic.partition(PartitionIndex(*partition));
-            info.map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)
-        });
+        pace.advance().await;
+        // Consecutive partitions of a topic share one lookup, and one denial.
+        let known = last.take().filter(|(name, _)| *name == topic);
+        let found = known.unwrap_or_else(|| (topic, topics::find(context, needed, false, topic, uuid::Uuid::nil())));
+        let (_, found) = last.insert(found);
+        let info = group_of(found, *partition);
         answers.push(match info {
             Ok(group) => {
                 by_owner.push(context.core.owner(group), (slot, group, question.clone()));
@@ -64,11 +75,12 @@ where
         })
     });
     for (slot, answer) in join_all(parts).await.into_iter().flatten().flatten() {
+        pace.advance().await;
         if let Some(place) = answers.get_mut(slot) {
             *place = Some(answer);
         }
     }
-    answers.into_iter().map(|answer| answer.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))).collect()
+    stepwise::map(answers, |answer| answer.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))).await
 }
 
 async fn execute_as_leader<Q, A, Fut: Future<Output = Result<A, ErrorCode>>>(

@@ -43,6 +43,11 @@ impl Allowance {
         items.iter().try_for_each(|item| self.pay_for(item))
     }
 
+    /// Fails if a payment has failed, so that no further item is built in vain.
+    pub fn check(&self) -> Result<(), OverBudget> {
+        if self.is_exhausted() { Err(OverBudget) } else { Ok(()) }
+    }
+
     pub fn is_exhausted(&self) -> bool {
         self.0.spent_bytes.load(Ordering::Relaxed) > self.limit_bytes()
     }

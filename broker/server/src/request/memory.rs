@@ -21,6 +21,15 @@ pub struct RequestMemory {
     large: RefCell<Option<Box<LargeShares>>>,
     /// Present after the handler has asked for it.
     allowance: RefCell<Option<Allowance>>,
+    /// Set when the body is decoded.
+    pub(crate) size: Cell<BodySize>,
+}
+
+/// The measures of a request's body.
+#[derive(Clone, Copy)]
+pub(crate) struct BodySize {
+    pub(crate) elements: usize,
+    pub(crate) bytes: usize,
 }
 
 #[derive(Default)]
@@ -53,6 +62,7 @@ impl RequestMemory {
             loan: Cell::new(None),
             large: RefCell::new(None),
             allowance: RefCell::new(None),
+            size: Cell::new(BodySize { elements: 0, bytes: 0 }),
         }
     }
 

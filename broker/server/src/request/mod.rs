@@ -63,13 +63,7 @@ impl Context {
     }
 }
 
-/// Decodes a request body. The error is an [`Answer::Close`] with the reason.
-pub fn decode<Request: thalweg_protocol::Request>(context: &Context, body: &mut Bytes) -> Result<Request, Answer> {
-    thalweg_protocol::request::decode_request(body, context.version)
-        .map_err(|error| refuse_unreadable(context, type_name::<Request>(), error))
-}
-
-/// Like [`decode`], for a request without arrays. It needs no budget, so a client that has not logged in gets none.
+/// Decodes a request without arrays. It needs no budget, so a client that has not logged in gets none.
 pub fn decode_flat<Request: thalweg_protocol::Request>(context: &Context, body: Bytes) -> Result<Request, Answer> {
     let unreadable = |error| refuse_unreadable(context, type_name::<Request>(), error);
     let body = CheckedBody::<Request>::new(body, context.version).map_err(unreadable)?;

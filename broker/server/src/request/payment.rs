@@ -12,6 +12,7 @@ use thalweg_protocol::request::CheckedBody;
 use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, Request};
 use thalweg_reactor::unblock;
 
+use super::memory::BodySize;
 use super::{Allowance, Answer, Context, encode, refuse_unreadable};
 
 /// A request up to this price, and so much of the state in its response, count as the memory of their connection.
@@ -27,6 +28,7 @@ impl Context {
         let unreadable = |error| refuse_unreadable(self, type_name::<R>(), error);
         let size_bytes = body.len();
         let body = CheckedBody::<R>::new(body, self.version).map_err(unreadable)?;
+        self.memory.size.set(BodySize { elements: body.elements(), bytes: size_bytes });
         self.pay_for_request(body.elements(), size_bytes).await?;
 
         let request = if self.memory.is_large() { decode_apart(body).await } else { body.decode() };

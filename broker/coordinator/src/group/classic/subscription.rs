@@ -3,6 +3,8 @@
 
 use bytes::Buf;
 
+use crate::group::limits::SUBSCRIPTION_ENTRIES_MAX;
+
 /// The subscribed topics, or `None` if the metadata is malformed.
 pub(crate) fn topics(mut metadata: &[u8]) -> Option<Vec<String>> {
     let version = metadata.try_get_i16().ok()?;
@@ -11,7 +13,7 @@ pub(crate) fn topics(mut metadata: &[u8]) -> Option<Vec<String>> {
     }
     let count = usize::try_from(metadata.try_get_i32().ok()?).ok()?;
     // Each topic takes at least two bytes. Reject an impossible count before allocating.
-    if count > metadata.len() / 2 {
+    if count > SUBSCRIPTION_ENTRIES_MAX.min(metadata.len() / 2) {
         return None;
     }
     (0..count).map(|_| topic(&mut metadata)).collect()

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use thalweg_protocol::Quoted;
 use thalweg_protocol::messages::ConsumerGroupHeartbeatRequest;
 
 use super::assignor::Assignor;
@@ -93,11 +94,19 @@ pub(crate) fn instance<'a>(
     instance: &str,
 ) -> Result<&'a Rc<Member>, Refusal> {
     let Some(existing) = existing else {
-        return Err(Refusal::new(ErrorCode::UnknownMemberId, format!("Instance id {instance} is unknown.")));
+        return Err(Refusal::new(
+            ErrorCode::UnknownMemberId,
+            format!("Instance id {instance} is unknown.", instance = Quoted(instance)),
+        ));
     };
     if &*existing.id != member {
         let by = &existing.id;
-        let message = format!("Static member {member} with instance id {instance} was fenced by member {by}.");
+        let message = format!(
+            "Static member {member} with instance id {instance} was fenced by member {by}.",
+            member = Quoted(member),
+            instance = Quoted(instance),
+            by = Quoted(by.as_str())
+        );
         return Err(Refusal::new(ErrorCode::FencedInstanceId, message));
     }
     Ok(existing)
@@ -111,7 +120,10 @@ pub(crate) fn released(existing: &Member, member: &str, instance: &str) -> Resul
     let owner = &existing.id;
     let message = format!(
         "Static member {member} with instance id {instance} cannot join the group because the instance id is owned by \
-         {owner} member."
+         {owner} member.",
+        member = Quoted(member),
+        instance = Quoted(instance),
+        owner = Quoted(owner.as_str())
     );
     Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message))
 }

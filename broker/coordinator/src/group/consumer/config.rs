@@ -1,7 +1,10 @@
 //! Consumer group settings: broker defaults and per-group overrides (KIP-848's `GROUP` resources).
 
-use thalweg_model::security::acl::{Operation, ResourceType, Rights};
+use std::rc::Rc;
 
+use thalweg_model::security::acl::Rights;
+
+use super::RegexMatches;
 use super::assignor::Assignor;
 use super::topics::Cluster;
 use crate::Now;
@@ -84,12 +87,8 @@ pub(crate) struct Terms {
     pub(crate) config: ConsumerConfig,
     /// The requesting client's permissions.
     pub(crate) rights: Rights,
-}
-
-impl Terms {
-    pub(crate) fn may_describe(&self, topic: &str) -> bool {
-        self.rights.allow(Operation::Describe, ResourceType::Topic, topic)
-    }
+    /// The topics of the member's regular expression, if the driver has searched for them.
+    pub(crate) matches: Option<Rc<RegexMatches>>,
 }
 
 impl ConsumerConfig {

@@ -8,6 +8,7 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use thalweg_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
+use super::RegexMatches;
 use super::advance::advance;
 use super::check;
 use super::config::Terms;
@@ -29,8 +30,19 @@ impl GroupShard {
         caller: &Caller<replies::ConsumerHeartbeat>,
         now: Now,
     ) -> Vec<Effect> {
+        self.consumer_heartbeat_with(None, request, caller, now)
+    }
+
+    /// Like [`Self::consumer_heartbeat`], with the result of [`Self::due_search`].
+    pub fn consumer_heartbeat_with(
+        &mut self,
+        matches: Option<RegexMatches>,
+        request: &ConsumerGroupHeartbeatRequest,
+        caller: &Caller<replies::ConsumerHeartbeat>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
-        if let Err(refusal) = self.try_consumer_heartbeat(request, caller) {
+        if let Err(refusal) = self.try_consumer_heartbeat(matches, request, caller) {
             let response = ConsumerGroupHeartbeatResponse::default()
                 .with_error_code(refusal.code.code())
                 .with_error_message(Some(refusal.message()));
@@ -42,6 +54,7 @@ impl GroupShard {
 
     fn try_consumer_heartbeat(
         &mut self,
+        matches: Option<RegexMatches>,
         request: &ConsumerGroupHeartbeatRequest,
         caller: &Caller<replies::ConsumerHeartbeat>,
     ) -> Result<(), Refusal> {
@@ -64,7 +77,8 @@ impl GroupShard {
             Some(instance) => static_member(draft, &id, instance, request, owned.as_ref())?,
         };
         let known_bytes = draft.group.size_with(&member.id);
-        let terms = Terms { rights: caller.rights.clone(), ..self.terms(&request.group_id) };
+        let matches = matches.map(Rc::new);
+        let terms = Terms { rights: caller.rights.clone(), matches, ..self.terms(&request.group_id) };
         advance(draft, &member, updated(&member.metadata, request, caller), owned.as_ref(), &terms)?;
         let Some(after) = opened.draft.group.member(&member.id).cloned() else {
             return Err(ErrorCode::UnknownServerError.into());

@@ -71,7 +71,7 @@ impl GroupShard {
     pub(crate) fn terms(&self, group: &str) -> Terms {
         let cluster = self.cx.cluster.clone();
         let config = self.cx.config.consumer.of_group(group, &cluster);
-        Terms { cluster, now: self.cx.now, config, rights: Rights::default() }
+        Terms { cluster, now: self.cx.now, config, rights: Rights::default(), matches: None }
     }
 
     /// Replaces the group with the draft. Responds once its records are durable.

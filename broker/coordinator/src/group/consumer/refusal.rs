@@ -1,6 +1,6 @@
 //! The error for a rejected group request: Kafka's error code and a message.
 
-use thalweg_protocol::StrBytes;
+use thalweg_protocol::{Quoted, StrBytes};
 
 use crate::group::ErrorCode;
 
@@ -24,15 +24,22 @@ impl Refusal {
     }
 
     pub(crate) fn unknown_member(member: &str, group: &str) -> Self {
-        Self::new(ErrorCode::UnknownMemberId, format!("Member {member} is not a member of group {group}."))
+        Self::new(
+            ErrorCode::UnknownMemberId,
+            format!(
+                "Member {member} is not a member of group {group}.",
+                member = Quoted(member),
+                group = Quoted(group)
+            ),
+        )
     }
 
     pub(crate) fn not_found(group: &str) -> Self {
-        Self::new(ErrorCode::GroupIdNotFound, format!("Group {group} not found."))
+        Self::new(ErrorCode::GroupIdNotFound, format!("Group {group} not found.", group = Quoted(group)))
     }
 
     pub(crate) fn not_consumer(group: &str) -> Self {
-        Self::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a consumer group."))
+        Self::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a consumer group.", group = Quoted(group)))
     }
 
     /// The group's or the node's memory limit is reached.

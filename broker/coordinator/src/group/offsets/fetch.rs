@@ -1,6 +1,7 @@
 //! OffsetFetch, one group at a time. It returns only durable offsets.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
@@ -20,17 +21,42 @@ use crate::{Now, ReplyTo};
 /// Returned for a partition without a committed offset.
 const OFFSET_NONE: i64 = -1;
 
+/// The offsets in one response to a fetch of all topics.
+const PAGE_SIZE: usize = 2000;
+
+/// The last offset of a full page.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OffsetCursor {
+    topic: StrBytes,
+    partition: i32,
+}
+
+impl OffsetCursor {
+    /// The position from which a fetch of all topics continues after this page. `None` after the last page.
+    #[must_use]
+    pub fn after(page: &OffsetFetchResponseGroup) -> Option<Self> {
+        if page.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() < PAGE_SIZE {
+            return None;
+        }
+        let topic = page.topics.last()?;
+        Some(Self { topic: topic.name.0.clone(), partition: topic.partitions.last()?.partition_index })
+    }
+}
+
 /// A fetch that waits for in-flight writes.
 #[derive(Debug)]
 pub(crate) struct ParkedFetch {
     token: ReplyTo<replies::OffsetFetch>,
     request: OffsetFetchRequestGroup,
     require_stable: bool,
+    after: Option<OffsetCursor>,
 }
 
 impl GroupShard {
     /// Responds with one group's committed offsets. With `require_stable` (KIP-447), the response waits for in-flight
     /// commits and includes them. Partitions with offsets in an open transaction get UNSTABLE_OFFSET_COMMIT instead.
+    ///
+    /// A fetch of all topics gets the first page.
     pub fn fetch(
         &mut self,
         request: &OffsetFetchRequestGroup,
@@ -38,8 +64,20 @@ impl GroupShard {
         caller: &Caller<replies::OffsetFetch>,
         now: Now,
     ) -> Vec<Effect> {
+        self.fetch_after(None, request, require_stable, caller, now)
+    }
+
+    /// Like [`Self::fetch`]. A fetch of all topics gets the page after the cursor.
+    pub fn fetch_after(
+        &mut self,
+        after: Option<OffsetCursor>,
+        request: &OffsetFetchRequestGroup,
+        require_stable: bool,
+        caller: &Caller<replies::OffsetFetch>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
-        let fetch = ParkedFetch { token: caller.token, request: request.clone(), require_stable };
+        let fetch = ParkedFetch { token: caller.token, request: request.clone(), require_stable, after };
         match self.check_serving() {
             Err(error) => self.answer_fetch(fetch, Some(error)),
             Ok(()) if require_stable && self.has_offsets_in_flight(&request.group_id) => {
@@ -64,7 +102,7 @@ impl GroupShard {
         let response = match error {
             Some(error) => failed(error),
             None => match self.check_fetch(&fetch.request) {
-                Ok(()) => self.fetch_group(&fetch.request, fetch.require_stable),
+                Ok(()) => self.fetch_group(&fetch),
                 Err(error) => failed(error),
             },
         };
@@ -84,15 +122,16 @@ impl GroupShard {
         })
     }
 
-    fn fetch_group(&self, request: &OffsetFetchRequestGroup, require_stable: bool) -> OffsetFetchResponseGroup {
+    fn fetch_group(&self, fetch: &ParkedFetch) -> OffsetFetchResponseGroup {
+        let request = &fetch.request;
         let none = Offsets::default();
         let group = self.group(&request.group_id);
         let offsets = group.map_or(&none, |group| &group.offsets);
         let mut topics: Vec<_> = match &request.topics {
-            None => offsets.iter().map(|(topic, partitions)| all_of(topic, partitions)).collect(),
+            None => page(offsets, fetch.after.as_ref()),
             Some(topics) => topics.iter().map(|topic| some_of(topic, offsets.get(&*topic.name))).collect(),
         };
-        if let Some(group) = group.filter(|group| require_stable && !group.pending.is_empty()) {
+        if let Some(group) = group.filter(|group| fetch.require_stable && !group.pending.is_empty()) {
             topics.iter_mut().for_each(|topic| group.hide_unstable(topic));
         }
         OffsetFetchResponseGroup::default().with_group_id(request.group_id.clone()).with_topics(topics)
@@ -109,9 +148,27 @@ impl Group {
     }
 }
 
-fn all_of(topic: &StrBytes, partitions: &BTreeMap<i32, CommittedOffset>) -> OffsetFetchResponseTopics {
-    let partitions = partitions.iter().map(|(index, offset)| partition(*index, Some(offset))).collect();
-    OffsetFetchResponseTopics::default().with_name(TopicName(topic.clone())).with_partitions(partitions)
+fn page(offsets: &Offsets, after: Option<&OffsetCursor>) -> Vec<OffsetFetchResponseTopics> {
+    let first_topic = after.map_or(Bound::Unbounded, |after| Bound::Included(&after.topic));
+    let mut topics = Vec::new();
+    let mut room = PAGE_SIZE;
+    for (topic, partitions) in offsets.range::<StrBytes, _>((first_topic, Bound::Unbounded)) {
+        let first = match after {
+            Some(after) if after.topic == *topic => Bound::Excluded(after.partition),
+            _ => Bound::Unbounded,
+        };
+        let partitions = partitions.range((first, Bound::Unbounded)).take(room);
+        let partitions: Vec<_> = partitions.map(|(index, offset)| partition(*index, Some(offset))).collect();
+        room -= partitions.len();
+        if !partitions.is_empty() {
+            let name = TopicName(topic.clone());
+            topics.push(OffsetFetchResponseTopics::default().with_name(name).with_partitions(partitions));
+        }
+        if room == 0 {
+            break;
+        }
+    }
+    topics
 }
 
 /// A fetch by topic id omits offsets of an earlier topic with the same name.

@@ -42,6 +42,6 @@ impl GroupShard {
             group_size_max: broker.group_size_max,
             ..ConsumerConfig::default()
         };
-        Terms { now: self.cx.now, config, cluster, rights: Rights::default() }
+        Terms { now: self.cx.now, config, cluster, rights: Rights::default(), matches: None }
     }
 }

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use thalweg_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::{assignor, kept};
 use crate::Now;
@@ -119,7 +119,7 @@ impl GroupShard {
 }
 
 pub(super) fn not_share(group: &str) -> Refusal {
-    Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a share group."))
+    Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a share group.", group = Quoted(group)))
 }
 
 /// Kafka's `GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid`, plus size limits.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use thalweg_protocol::StrBytes;
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::assignor::{self, MemberSpec, Work};
 use super::config::{RACK_TAGS, STANDBY_REPLICAS, Terms};
@@ -137,11 +137,15 @@ fn check_tasks(configured: &Configured, owned: &TaskSet) -> Result<(), Refusal> 
     let Some(counts) = &configured.tasks else { return Ok(()) };
     for (id, partitions) in owned.active.iter().chain(&owned.standby).chain(&owned.warmup) {
         let Some(count) = counts.get(id) else {
-            return Err(Refusal::invalid(&format!("Subtopology {id} does not exist in the topology.")));
+            return Err(Refusal::invalid(&format!(
+                "Subtopology {id} does not exist in the topology.",
+                id = Quoted(id.as_str())
+            )));
         };
         if let Some(partition) = partitions.iter().find(|partition| !(0..*count).contains(*partition)) {
             return Err(Refusal::invalid(&format!(
-                "Task {partition} for subtopology {id} is invalid. Number of tasks for this subtopology: {count}"
+                "Task {partition} for subtopology {id} is invalid. Number of tasks for this subtopology: {count}",
+                id = Quoted(id.as_str())
             )));
         }
     }

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::streams_group_heartbeat_response::{
     Endpoint, EndpointToPartitions, Status as ToldStatus, StreamsGroupHeartbeatResponse, TaskIds, TopicPartition,
 };
 use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, TopicName};
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::advance::Told;
 use super::config::Terms;
@@ -67,7 +67,8 @@ pub(crate) fn heartbeat(
             StatusCode::ShutdownApplication,
             format!(
                 "Streams group member {member} encountered a fatal error and requested a shutdown for the entire \
-                 application."
+                 application.",
+                member = Quoted(member.as_str())
             ),
         )
     }));

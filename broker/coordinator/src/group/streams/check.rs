@@ -1,5 +1,6 @@
 //! Stateless heartbeat validation, with the order of checks and the messages of Kafka's `GroupCoordinatorService`.
 
+use thalweg_protocol::Quoted;
 use thalweg_protocol::messages::StreamsGroupHeartbeatRequest;
 use thalweg_protocol::messages::streams_group_heartbeat_request::{TaskIds, Topology};
 
@@ -64,7 +65,8 @@ fn topology(topology: &Topology) -> Result<(), Refusal> {
     let Some(changelog) = changelogs.find(|changelog| changelog.partitions != 0) else { return Ok(()) };
     let message = format!(
         "Changelog topic {} must have an undefined partition count, but it is set to {}.",
-        changelog.name.0, changelog.partitions
+        Quoted(changelog.name.as_str()),
+        changelog.partitions
     );
     Err(Refusal::new(ErrorCode::StreamsInvalidTopology, message))
 }

@@ -1,6 +1,6 @@
 //! Opens and commits drafts of streams groups, and manages their timers.
 
-use thalweg_protocol::StrBytes;
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::advance::update_target;
 use super::draft::Draft;
@@ -38,7 +38,7 @@ impl GroupShard {
         let new = |ends_classic| Opened { draft: Draft::new(&StreamsGroup::default()), ends_classic };
         let Some(group) = self.group(id) else {
             return if !create {
-                Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Streams group {id} not found.")))
+                Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Streams group {id} not found.", id = Quoted(id))))
             } else if self.groups_count() >= GROUPS_MAX {
                 Err(ErrorCode::CoordinatorNotAvailable.into())
             } else {
@@ -150,5 +150,5 @@ fn delay_key(id: &str) -> TimerKey {
 }
 
 pub(crate) fn not_streams(group: &str) -> Refusal {
-    Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a streams group."))
+    Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {group} is not a streams group.", group = Quoted(group)))
 }

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::StreamsGroupHeartbeatRequest;
 use thalweg_protocol::messages::streams_group_heartbeat_request::TaskOffset;
+use thalweg_protocol::{Quoted, StrBytes};
 
 use crate::group::caller::own;
 use crate::group::consumer::Refusal;
@@ -48,7 +48,8 @@ fn parse(sent: &[TaskOffset]) -> Result<Offsets, Refusal> {
         };
         if of_part.insert(*partition, *offset).is_some() {
             return Err(Refusal::invalid(&format!(
-                "Task offsets contain a duplicate entry for subtopology {subtopology_id} and partition {partition}."
+                "Task offsets contain a duplicate entry for subtopology {subtopology_id} and partition {partition}.",
+                subtopology_id = Quoted(subtopology_id.as_str())
             )));
         }
     }

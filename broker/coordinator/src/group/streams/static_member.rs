@@ -3,8 +3,8 @@
 
 use std::rc::Rc;
 
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::StreamsGroupHeartbeatRequest;
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::draft::Draft;
 use super::heartbeat::check_epoch;
@@ -39,7 +39,10 @@ pub(crate) fn find(
         let owner = &existing.id;
         let message = format!(
             "Static member {id} with instance id {instance} cannot join the group because the instance id is owned by {owner} \
-             member."
+             member.",
+            id = Quoted(id.as_str()),
+            instance = Quoted(instance),
+            owner = Quoted(owner.as_str())
         );
         return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
     }
@@ -50,11 +53,19 @@ pub(crate) fn find(
 /// Checks that the instance id is known and belongs to the caller.
 pub(crate) fn check<'a>(existing: Option<&'a Rc<Member>>, id: &str, instance: &str) -> Result<&'a Rc<Member>, Refusal> {
     let Some(existing) = existing else {
-        return Err(Refusal::new(ErrorCode::UnknownMemberId, format!("Instance id {instance} is unknown.")));
+        return Err(Refusal::new(
+            ErrorCode::UnknownMemberId,
+            format!("Instance id {instance} is unknown.", instance = Quoted(instance)),
+        ));
     };
     if &*existing.id != id {
         let by = &existing.id;
-        let message = format!("Static member {id} with instance id {instance} was fenced by member {by}.");
+        let message = format!(
+            "Static member {id} with instance id {instance} was fenced by member {by}.",
+            id = Quoted(id),
+            instance = Quoted(instance),
+            by = Quoted(by.as_str())
+        );
         return Err(Refusal::new(ErrorCode::FencedInstanceId, message));
     }
     Ok(existing)

@@ -205,7 +205,7 @@ impl Bench {
         let filter = |name: &str| pairs(command.text(name, "")).iter().map(|(state, _)| string(state)).collect();
         let request =
             ListGroupsRequest::default().with_states_filter(filter("states")).with_types_filter(filter("types"));
-        match self.shard.list(&request) {
+        match self.shard.list(&request, 0..usize::MAX) {
             Err(error) => *out += error.name(),
             Ok(mut groups) => {
                 groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));

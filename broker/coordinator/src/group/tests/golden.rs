@@ -135,7 +135,7 @@ fn records_of_kafkas_share_groups_come_out_of_what_was_read_again() {
     let mut shard = GroupShard::new(GroupConfig::default(), 1);
     shard.load(&log).unwrap();
     shard.loaded(Now::at(0));
-    let listed = shard.list(&thalweg_protocol::messages::ListGroupsRequest::default()).unwrap();
+    let listed = shard.list(&thalweg_protocol::messages::ListGroupsRequest::default(), 0..usize::MAX).unwrap();
     let share = listed.iter().find(|group| group.group_id.0.ends_with("s-implicit")).unwrap();
     assert_eq!((&*share.group_state, &*share.group_type), ("Empty", "share"));
 }

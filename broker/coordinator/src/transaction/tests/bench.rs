@@ -215,8 +215,9 @@ impl Bench {
             duration_ms: command.get("duration").map(|duration| duration.parse().unwrap()),
             pattern: command.get("pattern").map(|pattern| Regex::new(&format!("^(?:{pattern})$")).unwrap()),
         };
-        match self.shard.list(&filter, self.now) {
+        match self.shard.list(&filter, 0..usize::MAX, self.now) {
             Ok(listed) => {
+                let listed = filter.keep_matching(listed);
                 let lines = listed.iter().map(|one| format!("{} {} {}\n", one.id, one.producer_id, one.state.name()));
                 lines.collect()
             }

@@ -90,10 +90,8 @@ fn weight(extent: &Extent) -> u64 {
 }
 
 impl PartitionSet {
-    pub fn new(named: Vec<(Key, Wanted)>) -> Self {
-        let mut set = Self { entries: IndexMap::with_capacity(named.len()), ..Self::default() };
-        named.into_iter().for_each(|(key, wanted)| set.want(key, wanted));
-        set
+    pub fn with_capacity(partitions: usize) -> Self {
+        Self { entries: IndexMap::with_capacity(partitions), ..Self::default() }
     }
 
     pub fn count(&self) -> usize {
@@ -133,12 +131,8 @@ impl PartitionSet {
         true
     }
 
-    /// Makes the next round look at every partition.
-    pub fn change_all(&mut self) {
-        (0..self.entries.len()).for_each(|slot| self.change(slot));
-    }
-
-    fn change(&mut self, slot: usize) {
+    /// Makes the next round look at a partition.
+    pub fn change(&mut self, slot: usize) {
         let Some((_, entry)) = self.entries.get_index_mut(slot) else { return };
         let turn = entry.turn;
         entry.served_up_to = None;
@@ -211,21 +205,25 @@ impl PartitionSet {
         }
     }
 
-    /// Passes the partitions of the response to `tell`, and records their offsets as told.
-    pub fn tell(&mut self, mut outcomes: Outcomes, mut tell: impl FnMut(&Key, Offsets, Outcome)) {
-        while let Some((_, slot)) = self.untold.pop_first() {
-            let Some((key, entry)) = self.entries.get_index_mut(slot) else { continue };
-            let outcome = outcomes.remove(&slot).unwrap_or(Outcome::AtEnd);
-            let is_ordinary = matches!(outcome, Outcome::AtEnd | Outcome::Records(_));
-            entry.told = if is_ordinary { entry.offsets } else { Offsets::UNKNOWN };
-            if matches!(outcome, Outcome::Records(_)) {
-                self.changed.remove(&entry.turn);
-                entry.turn = self.next_turn;
-                self.next_turn += 1;
-                self.changed.insert(entry.turn, slot);
+    /// The next partition of the response. Its offsets then count as told.
+    pub fn tell(&mut self, outcomes: &mut Outcomes) -> Option<(&Key, Offsets, Outcome)> {
+        let slot = loop {
+            let (_, slot) = self.untold.pop_first()?;
+            if slot < self.entries.len() {
+                break slot;
             }
-            tell(key, entry.offsets, outcome);
+        };
+        let (key, entry) = self.entries.get_index_mut(slot)?;
+        let outcome = outcomes.remove(&slot).unwrap_or(Outcome::AtEnd);
+        let is_ordinary = matches!(outcome, Outcome::AtEnd | Outcome::Records(_));
+        entry.told = if is_ordinary { entry.offsets } else { Offsets::UNKNOWN };
+        if matches!(outcome, Outcome::Records(_)) {
+            self.changed.remove(&entry.turn);
+            entry.turn = self.next_turn;
+            self.next_turn += 1;
+            self.changed.insert(entry.turn, slot);
         }
+        Some((key, entry.offsets, outcome))
     }
 }
 
@@ -256,7 +254,8 @@ pub(super) mod tests {
     impl Model {
         /// The first response has been sent.
         fn new(count: i32) -> Self {
-            let set = PartitionSet::new((0..count).map(|index| (key(index), wanted(0))).collect());
+            let mut set = PartitionSet::default();
+            (0..count).for_each(|index| set.want(key(index), wanted(0)));
             let mut model = Self { set, ends: vec![0; count as usize], looked_at: Vec::new() };
             assert_eq!(model.fetch(0).len(), count as usize);
             model
@@ -297,9 +296,11 @@ pub(super) mod tests {
 
         /// The partitions of the response, each with whether it has records.
         fn fetch(&mut self, size_bytes: usize) -> Vec<(i32, bool)> {
-            let (outcomes, mut told) = (self.gather(size_bytes), Vec::new());
-            self.set
-                .tell(outcomes, |key, _, outcome| told.push((key.partition, matches!(outcome, Outcome::Records(_)))));
+            let mut outcomes = self.gather(size_bytes);
+            let mut told = Vec::new();
+            while let Some((key, _, outcome)) = self.set.tell(&mut outcomes) {
+                told.push((key.partition, matches!(outcome, Outcome::Records(_))));
+            }
             told
         }
     }

@@ -5,6 +5,7 @@
 //! [`super::partition_set`] has a session's content.
 
 use std::cell::RefCell;
+use std::collections::hash_map::Entry;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
-use super::partition_set::{Key, PARTITION_BYTES, PartitionSet, Wanted};
+use super::partition_set::{PARTITION_BYTES, PartitionSet};
 
 /// A session that was used within this time is not evicted for a new one (`FetchSession.EVICTION_MS`).
 const EVICTION_AFTER: Duration = Duration::from_secs(120);
@@ -56,17 +57,12 @@ pub struct Viewpoint {
     pub read_committed: bool,
 }
 
-/// A request, as far as it concerns its session.
-pub struct Update {
-    pub by_id: bool,
-    pub viewpoint: Viewpoint,
-    pub named: Vec<(Key, Wanted)>,
-}
-
+/// A request takes its session out of [`FetchSessions`] while it changes the partitions, which can take many steps. A
+/// request that is dropped meanwhile closes the session.
 #[derive(Debug)]
-struct Session {
-    partitions: Partitions,
-    viewpoint: Viewpoint,
+pub struct Session {
+    pub partitions: Partitions,
+    pub viewpoint: Viewpoint,
     epoch: i32,
     by_id: bool,
     used: Instant,
@@ -120,19 +116,16 @@ impl FetchSessions {
 
     /// Creates a session from a full request. The mode is [`Mode::Full`] if the slots or the memory are taken by
     /// sessions that were used recently. The client then fetches without a session.
-    pub fn create(&mut self, Update { by_id, viewpoint, named }: Update, now: Instant) -> (Mode, Partitions) {
-        let partitions = Rc::new(RefCell::new(PartitionSet::new(named)));
+    pub fn create(&mut self, partitions: &Partitions, by_id: bool, viewpoint: Viewpoint, now: Instant) -> Mode {
         let size_bytes = SESSION_BYTES + PARTITION_BYTES * partitions.borrow().count();
-        let Some(_slot) = self.make_room(size_bytes, now) else { return (Mode::Full, partitions) };
+        let Some(_slot) = self.make_room(size_bytes, now) else { return Mode::Full };
         let id = self.next_id;
         self.next_id = self.next_id.checked_add(self.step).unwrap_or(self.first_id);
         let (epoch, mut held) = (INITIAL_EPOCH + 1, Held::default());
         held.set(&self.memory, Kind::Sessions, size_bytes);
-        self.sessions.insert(
-            id,
-            Session { partitions: Rc::clone(&partitions), viewpoint, epoch, by_id, used: now, held, _slot },
-        );
-        (Mode::Created(id), partitions)
+        self.sessions
+            .insert(id, Session { partitions: Rc::clone(partitions), viewpoint, epoch, by_id, used: now, held, _slot });
+        Mode::Created(id)
     }
 
     fn make_room(&mut self, size_bytes: usize, now: Instant) -> Option<Slot> {
@@ -155,64 +148,62 @@ impl FetchSessions {
         }
     }
 
-    /// Applies a request's changes, and leaves in `forgotten` the partitions that the session had.
-    pub fn update(
-        &mut self,
-        (id, epoch): (i32, i32),
-        update: Update,
-        forgotten: &mut Vec<Key>,
-        now: Instant,
-    ) -> Result<Partitions, ErrorCode> {
-        let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+    /// Takes a session out for its next request.
+    pub fn check_out(&mut self, id: i32, epoch: i32, by_id: bool) -> Result<Session, ErrorCode> {
+        let Entry::Occupied(entry) = self.sessions.entry(id) else { return Err(ErrorCode::FetchSessionIdNotFound) };
+        let session = entry.get();
         // No client can know the next epoch while the previous request is unanswered.
         if session.epoch != epoch || Rc::strong_count(&session.partitions) > 1 {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
-        if session.by_id != update.by_id {
+        if session.by_id != by_id {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
-        let shared = Rc::clone(&session.partitions);
-        let mut partitions = shared.borrow_mut();
-        forgotten.retain(|key| partitions.forget(key));
-        update.named.into_iter().for_each(|(key, wanted)| partitions.want(key, wanted));
-        let size_bytes = SESSION_BYTES + PARTITION_BYTES * partitions.count();
+        Ok(entry.remove())
+    }
+
+    /// Puts a session back for the request after this one, or closes it if it has outgrown the memory.
+    pub fn check_in(&mut self, id: i32, mut session: Session, now: Instant) -> Result<(), ErrorCode> {
+        let size_bytes = SESSION_BYTES + PARTITION_BYTES * session.partitions.borrow().count();
         let more_bytes = size_bytes.saturating_sub(session.held.bytes());
         if more_bytes > 0 && !self.memory.has_room(Kind::Sessions, more_bytes) {
             // The client falls back to a full fetch.
-            self.sessions.remove(&id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
         session.held.set(&self.memory, Kind::Sessions, size_bytes);
         session.used = now;
-        session.epoch = if epoch == i32::MAX { 1 } else { epoch + 1 };
-        if session.viewpoint != update.viewpoint {
-            session.viewpoint = update.viewpoint;
-            partitions.change_all();
-        }
-        Ok(Rc::clone(&shared))
+        session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
+        self.sessions.insert(id, session);
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
     use std::net::Ipv4Addr;
 
     use super::*;
     use crate::clients::fetch::partition_set::tests::{key, wanted};
 
-    fn naming(partitions: &[i32]) -> Update {
-        let (principal, address) = (Arc::new(Principal::anonymous()), Ipv4Addr::LOCALHOST.into());
-        let viewpoint =
-            Viewpoint { image_version: 1, principal, address, reader: Reader::default(), read_committed: false };
-        Update { by_id: true, viewpoint, named: partitions.iter().map(|index| (key(*index), wanted(0))).collect() }
+    fn want(set: &Partitions, partitions: &[i32]) {
+        partitions.iter().for_each(|index| set.borrow_mut().want(key(*index), wanted(0)));
     }
 
     fn create(sessions: &mut FetchSessions, partitions: &[i32], now: Instant) -> i32 {
-        if let Mode::Created(id) = sessions.create(naming(partitions), now).0 { id } else { 0 }
+        let (principal, address) = (Arc::new(Principal::anonymous()), Ipv4Addr::LOCALHOST.into());
+        let viewpoint =
+            Viewpoint { image_version: 1, principal, address, reader: Reader::default(), read_committed: false };
+        let set = Partitions::default();
+        want(&set, partitions);
+        if let Mode::Created(id) = sessions.create(&set, true, viewpoint, now) { id } else { 0 }
     }
 
-    fn update(sessions: &mut FetchSessions, at: (i32, i32), update: Update) -> Result<usize, ErrorCode> {
-        sessions.update(at, update, &mut Vec::new(), Instant::now()).map(|partitions| partitions.borrow().count())
+    fn update(sessions: &mut FetchSessions, (id, epoch): (i32, i32), partitions: &[i32]) -> Result<usize, ErrorCode> {
+        let session = sessions.check_out(id, epoch, true)?;
+        want(&session.partitions, partitions);
+        let count = session.partitions.borrow().count();
+        sessions.check_in(id, session, Instant::now()).map(|()| count)
     }
 
     #[test]
@@ -221,14 +212,15 @@ mod tests {
             (Instant::now(), FetchSessions::new(CoreId(1), 4, Slots::new(1), StateMemory::new(1 << 20)));
         let id = create(&mut sessions, &[0], now);
         assert_eq!(id % 4, 1);
-        assert_eq!(update(&mut sessions, (id, 2), naming(&[])), Err(ErrorCode::InvalidFetchSessionEpoch));
-        assert_eq!(update(&mut sessions, (id + 1, 1), naming(&[])), Err(ErrorCode::FetchSessionIdNotFound));
-        let by_name = Update { by_id: false, ..naming(&[]) };
-        assert_eq!(update(&mut sessions, (id, 1), by_name), Err(ErrorCode::FetchSessionTopicIdError));
-        let unanswered = sessions.update((id, 1), naming(&[]), &mut Vec::new(), now);
-        assert_eq!(update(&mut sessions, (id, 2), naming(&[])), Err(ErrorCode::InvalidFetchSessionEpoch));
+        assert_eq!(update(&mut sessions, (id, 2), &[]), Err(ErrorCode::InvalidFetchSessionEpoch));
+        assert_eq!(update(&mut sessions, (id + 1, 1), &[]), Err(ErrorCode::FetchSessionIdNotFound));
+        assert_eq!(sessions.check_out(id, 1, false).err(), Some(ErrorCode::FetchSessionTopicIdError));
+        let session = sessions.check_out(id, 1, true).unwrap();
+        let unanswered = Rc::clone(&session.partitions);
+        sessions.check_in(id, session, now).unwrap();
+        assert_eq!(update(&mut sessions, (id, 2), &[]), Err(ErrorCode::InvalidFetchSessionEpoch));
         drop(unanswered);
-        assert_eq!(update(&mut sessions, (id, 2), naming(&[])), Ok(1));
+        assert_eq!(update(&mut sessions, (id, 2), &[]), Ok(1));
         assert_eq!(create(&mut sessions, &[0], now), 0, "the only slot is in use");
         assert_ne!(create(&mut sessions, &[0], now + EVICTION_AFTER * 2), 0);
     }
@@ -255,8 +247,8 @@ mod tests {
         assert_ne!(create(&mut sessions, &[0, 1], now), 0);
         assert_eq!(create(&mut sessions, &[], now), 0);
         let id = create(&mut sessions, &[0, 1], now + EVICTION_AFTER * 2);
-        assert_eq!(update(&mut sessions, (id, 1), naming(&[1])), Ok(2));
-        assert_eq!(update(&mut sessions, (id, 2), naming(&[2])), Err(ErrorCode::FetchSessionIdNotFound));
+        assert_eq!(update(&mut sessions, (id, 1), &[1]), Ok(2));
+        assert_eq!(update(&mut sessions, (id, 2), &[2]), Err(ErrorCode::FetchSessionIdNotFound));
         assert_eq!(memory.used_bytes(Kind::Sessions), 0);
     }
 }

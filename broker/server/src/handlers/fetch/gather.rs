@@ -18,7 +18,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{Few, PartitionIndex};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_all, yield_if_due};
 
 use crate::clients::fetch::look::{Look, Outcome};
 use crate::clients::fetch::memory::Held;
@@ -33,6 +33,9 @@ use crate::request::Context;
 
 /// The first step reserves the fetch budget divided by this.
 const SPARE_SHARE: usize = 256;
+
+/// A longer list of partitions takes several rounds, so that no step of a core is long.
+const SLOTS_PER_ROUND_MAX: usize = 512;
 
 /// Parameters that apply to the whole request.
 pub(super) struct Limits {
@@ -90,6 +93,9 @@ impl Gathering<'_> {
         if changed.is_empty() {
             return;
         }
+        if changed.len() > SLOTS_PER_ROUND_MAX {
+            return Box::pin(self.rounds(&changed, None)).await;
+        }
         let by_owner = self.plan(changed);
         // The owner may read at once only if it sees all candidates for the response.
         let is_alone = by_owner.len() == 1 && !self.partitions.borrow().has_backlog(0);
@@ -110,10 +116,25 @@ impl Gathering<'_> {
             let least = self.partitions.borrow().memory_min_bytes();
             let Some(held) = until(core, self.limits.deadline, memory.take(least, most)).await else { return false };
             let allotted = allot(held.bytes());
-            let by_owner = self.plan(allotted);
-            self.round(by_owner, None, Some(held)).await;
+            if allotted.len() > SLOTS_PER_ROUND_MAX {
+                Box::pin(self.rounds(&allotted, Some(held))).await;
+            } else {
+                let by_owner = self.plan(allotted);
+                self.round(by_owner, None, Some(held)).await;
+            }
         }
         true
+    }
+
+    /// Like [`Self::round`], for a long list.
+    async fn rounds(&mut self, slots: &[(usize, Option<Allotment>)], held: Option<Held>) {
+        let mut held_bytes = 0;
+        for some in slots.chunks(SLOTS_PER_ROUND_MAX) {
+            yield_if_due().await;
+            let by_owner = self.plan(some.iter().copied().collect());
+            held_bytes += self.round(by_owner, None, None).await;
+        }
+        self.gathered.held = held.and_then(|held| held.settle(held_bytes));
     }
 
     /// Sorts the slots by owner. Each round resolves and authorizes its partitions anew, so no records are read under
@@ -144,8 +165,8 @@ impl Gathering<'_> {
         by_owner
     }
 
-    /// Asks the owners at the same time. `held` covers their reads.
-    async fn round(&mut self, by_owner: ByOwner, spare: Option<Room>, held: Option<Held>) {
+    /// Asks the owners at the same time. `held` covers their reads. Returns the memory that the records keep.
+    async fn round(&mut self, by_owner: ByOwner, spare: Option<Room>, held: Option<Held>) -> usize {
         for (owner, _) in &by_owner {
             if let Err(at) = self.gathered.owners.binary_search(owner) {
                 self.gathered.owners.insert(at, *owner);
@@ -153,7 +174,7 @@ impl Gathering<'_> {
         }
 
         let mut asked = by_owner.into_iter().map(|(owner, items)| self.ask(owner, items, spare));
-        let Some(first) = asked.next() else { return };
+        let Some(first) = asked.next() else { return 0 };
         let replies = if asked.len() == 0 {
             Few::from_buf([first.await])
         } else {
@@ -172,6 +193,7 @@ impl Gathering<'_> {
         }
         self.context.timeline.add(longest);
         self.gathered.held = held.and_then(|held| held.settle(held_bytes));
+        held_bytes
     }
 
     fn ask(

@@ -17,29 +17,54 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use futures::future::{self, LocalBoxFuture};
+use futures::future::LocalBoxFuture;
 use thalweg_coordinator::own;
-use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::FetchRequest;
+use thalweg_protocol::messages::fetch_request::{FetchTopic, ForgottenTopic};
 use thalweg_protocol::request::read_usual_fetch;
+use thalweg_protocol::{TOPIC_NAME_LENGTH_MAX, VersionRange};
+use thalweg_reactor::yield_if_due;
 
 use super::gather::{Gathered, Limits, gather, unwatch};
 use super::response;
 use crate::clients::fetch::look::Outcome;
 use crate::clients::fetch::memory::Held;
 use crate::clients::fetch::partition_set::{Key, Outcomes, PARTITION_BYTES, PartitionSet, Wanted};
-use crate::clients::fetch::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Reader, Update, Viewpoint};
+use crate::clients::fetch::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Reader, Viewpoint};
+use crate::handlers::stepwise::{self, Pace};
 use crate::handlers::topics;
-use crate::request::{Answer, Context, Loan, decode};
+use crate::request::{Answer, Context, Loan};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 4, max: 18 };
 
-pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
-    match read_usual_fetch(&body, context.version).map_or_else(|| decode(&context, &mut body), Ok) {
-        Ok(request) => fetch(context, request).boxed_local(),
-        Err(close) => future::ready(close).boxed_local(),
+/// A body up to this size has a few hundred partitions, and needs no payment.
+const USUAL_BODY_MAX_BYTES: usize = 16 << 10;
+
+/// The forgotten partitions whose watches one step removes.
+const UNWATCHED_PER_STEP_MAX: usize = 512;
+
+pub(crate) fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, Answer> {
+    let usual = if body.len() <= USUAL_BODY_MAX_BYTES { read_usual_fetch(&body, context.version) } else { None };
+    match usual {
+        Some(request) => fetch(context, request).boxed_local(),
+        None => decode_and_fetch(context, body).boxed_local(),
     }
+}
+
+async fn decode_and_fetch(context: Context, body: Bytes) -> Answer {
+    let request: FetchRequest = match context.take_request(body).await {
+        Ok(request) => request,
+        Err(close) => return close,
+    };
+    // Each partition's key has its topic's name, which a session keeps.
+    let forgotten = request.forgotten_topics_data.iter().map(|topic| &topic.topic);
+    let mut names = request.topics.iter().map(|topic| &topic.topic).chain(forgotten);
+    if names.any(|name| name.len() > TOPIC_NAME_LENGTH_MAX) {
+        stepwise::discard(&context, request).await;
+        return response::refuse(&context, ErrorCode::InvalidTopicException);
+    }
+    fetch(context, request).await
 }
 
 async fn fetch(context: Context, request: FetchRequest) -> Answer {
@@ -47,7 +72,7 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     let wait_max = context.core.shared.config.connections_max_idle;
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(wait_max);
     let mut limits = limits(&context, &request, wait);
-    let (mode, partitions) = match open_session(&context, request, &limits) {
+    let (mode, partitions) = match open_session(&context, request, &limits).await {
         Ok(opened) => opened,
         Err(code) => return response::refuse(&context, code),
     };
@@ -55,11 +80,11 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     let own_partitions = if mode == Mode::Full { partitions.borrow().count() } else { 0 };
     let held_bytes = WAITING_FETCH_BYTES + PARTITION_BYTES * own_partitions;
     let may_wait = wait.is_zero() || context.memory.may_wait(&context.core.budgets.waiting, held_bytes);
-    if may_wait {
+    if !may_wait {
+        limits.deadline = Instant::now();
+    } else if !wait.is_zero() {
         // The request's frame has no references left.
         context.memory.let_go();
-    } else {
-        limits.deadline = Instant::now();
     }
     let Gathered { outcomes, size_bytes, held, owners } = gather(&context, &limits, &partitions).await;
     let mode = match mode {
@@ -79,7 +104,11 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
         return throttled(&context, mode);
     }
     context.memory.lend(held.map(|held| loan(held, &outcomes)));
-    response::lay_out(&context, mode, &mut partitions.borrow_mut(), outcomes, limits.read_committed)
+    let answer = response::lay_out(&context, mode, &partitions, outcomes, limits.read_committed).await;
+    if context.memory.is_large() {
+        stepwise::discard(&context, Rc::into_inner(partitions)).await;
+    }
+    answer
 }
 
 fn loan(held: Held, outcomes: &Outcomes) -> Loan {
@@ -139,53 +168,87 @@ fn reader(context: &Context, request: &FetchRequest) -> Reader {
 }
 
 /// Finds or creates the request's session, and returns the partitions to serve.
-fn open_session(context: &Context, request: FetchRequest, limits: &Limits) -> Result<(Mode, Partitions), ErrorCode> {
+async fn open_session(
+    context: &Context,
+    request: FetchRequest,
+    limits: &Limits,
+) -> Result<(Mode, Partitions), ErrorCode> {
     let by_id = context.version >= 13;
     let (id, epoch) = if context.version >= 7 { (request.session_id, request.session_epoch) } else { (0, FINAL_EPOCH) };
-    let named: Vec<(Key, Wanted)> = request
-        .topics
-        .into_iter()
-        .flat_map(|topic| {
-            // Copy the name, so that sessions and waits do not pin the request's frame.
-            let (name, topic_id) = (topics::wire(&topic.topic), topic.topic_id);
-            topic.partitions.into_iter().map(move |partition| {
-                let key = Key { topic: name.clone(), topic_id, partition: partition.partition };
-                let wanted = Wanted {
-                    fetch_offset: partition.fetch_offset,
-                    max_bytes: partition.partition_max_bytes,
-                    current_leader_epoch: partition.current_leader_epoch,
-                    last_fetched_epoch: partition.last_fetched_epoch,
-                };
-                (key, wanted)
-            })
-        })
-        .collect();
-    let mut sessions = context.core.clients.fetch_sessions.borrow_mut();
-    if epoch == FINAL_EPOCH {
-        sessions.close(id);
-        return Ok((Mode::Full, Rc::new(RefCell::new(PartitionSet::new(named)))));
+    let sessions = &context.core.clients.fetch_sessions;
+
+    if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
+        sessions.borrow_mut().close(id);
+        let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+        let partitions = Rc::new(RefCell::new(PartitionSet::with_capacity(count)));
+        want(&partitions, request.topics).await;
+        if epoch == FINAL_EPOCH {
+            return Ok((Mode::Full, partitions));
+        }
+        let mode = sessions.borrow_mut().create(&partitions, by_id, viewpoint(context, limits), Instant::now());
+        return Ok((mode, partitions));
     }
-    let (update, now) = (Update { by_id, viewpoint: viewpoint(context, limits), named }, Instant::now());
-    if epoch == INITIAL_EPOCH {
-        sessions.close(id);
-        return Ok(sessions.create(update, now));
-    }
-    let mut forgotten: Vec<Key> = request
-        .forgotten_topics_data
-        .into_iter()
-        .flat_map(|topic| {
-            let (name, topic_id) = (topic.topic, topic.topic_id);
-            topic.partitions.into_iter().map(move |partition| Key { topic: name.clone(), topic_id, partition })
-        })
-        .collect();
-    let partitions = sessions.update((id, epoch), update, &mut forgotten, now)?;
-    unwatch(context, &partitions.borrow(), &forgotten);
-    if partitions.borrow().count() == 0 {
+
+    let mut session = sessions.borrow_mut().check_out(id, epoch, by_id)?;
+    let partitions = Rc::clone(&session.partitions);
+    forget(context, &partitions, request.forgotten_topics_data).await;
+    want(&partitions, request.topics).await;
+    let count = partitions.borrow().count();
+    if count == 0 {
         // An empty session is closed, as in Kafka (`IncrementalFetchContext`).
-        sessions.close(id);
         return Ok((Mode::Full, partitions));
     }
+
+    let viewpoint = viewpoint(context, limits);
+    if session.viewpoint != viewpoint {
+        session.viewpoint = viewpoint;
+        let mut pace = Pace::of_partitions();
+        for slot in 0..count {
+            pace.advance().await;
+            partitions.borrow_mut().change(slot);
+        }
+    }
+    sessions.borrow_mut().check_in(id, session, Instant::now())?;
     Ok((Mode::Incremental(id), partitions))
+}
+
+async fn want(partitions: &Partitions, named: Vec<FetchTopic>) {
+    let mut pace = Pace::of_partitions();
+    for topic in named {
+        pace.advance().await;
+        // Copy the name, so that sessions and waits do not pin the request's frame.
+        let name = topics::wire(&topic.topic);
+        for partition in topic.partitions {
+            pace.advance().await;
+            let key = Key { topic: name.clone(), topic_id: topic.topic_id, partition: partition.partition };
+            let wanted = Wanted {
+                fetch_offset: partition.fetch_offset,
+                max_bytes: partition.partition_max_bytes,
+                current_leader_epoch: partition.current_leader_epoch,
+                last_fetched_epoch: partition.last_fetched_epoch,
+            };
+            partitions.borrow_mut().want(key, wanted);
+        }
+    }
+}
+
+async fn forget(context: &Context, partitions: &Partitions, named: Vec<ForgottenTopic>) {
+    let mut forgotten = Vec::new();
+    let mut pace = Pace::of_partitions();
+    for topic in named {
+        pace.advance().await;
+        for partition in topic.partitions {
+            pace.advance().await;
+            let key = Key { topic: topic.topic.clone(), topic_id: topic.topic_id, partition };
+            if partitions.borrow_mut().forget(&key) {
+                forgotten.push(key);
+            }
+        }
+    }
+    for keys in forgotten.chunks(UNWATCHED_PER_STEP_MAX) {
+        yield_if_due().await;
+        unwatch(context, &partitions.borrow(), keys);
+    }
 }
 
 fn viewpoint(context: &Context, limits: &Limits) -> Viewpoint {

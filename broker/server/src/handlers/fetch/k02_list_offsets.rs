@@ -10,11 +10,12 @@
 //! - v10 a timeout for remote storage, in whose place `thalweg.remote.timeout.ms` applies
 //! - v11 earliest pending upload (KIP-1023)
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::rc::Rc;
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use thalweg_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use thalweg_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs, VersionRange};
@@ -23,7 +24,9 @@ use thalweg_replica::errors;
 use thalweg_replica::partition::EpochCheck;
 
 use crate::cores::Core;
+use crate::handlers::pieces::{self, Pieces, of_topic};
 use crate::handlers::split::{Asked, ask_owners};
+use crate::handlers::stepwise;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 11 };
@@ -41,6 +44,8 @@ struct Question {
     timestamp: i64,
     epoch: EpochCheck,
     read_committed: bool,
+    /// The request names the partition more than once, which is invalid.
+    is_repeated: bool,
 }
 
 /// Sentinel timestamps, each with the first version that supports it. Kafka rejects a sentinel in older versions, where
@@ -64,27 +69,45 @@ struct Found {
 
 const NOTHING: Found = Found { timestamp: -1, offset: -1, epoch: LeaderEpoch::NONE };
 
+of_topic!(ListOffsetsTopic, name, partitions: ListOffsetsPartition);
+of_topic!(ListOffsetsTopicResponse, name, partitions: ListOffsetsPartitionResponse);
+
 pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let read_committed = request.isolation_level == 1;
+    let (repeats, topics) = stepwise::apart(&context, move || (find_repeats(&request.topics), request.topics)).await;
+
+    let mut repeats = repeats.into_iter();
+    let mut pieces = Pieces::new(topics);
+    let mut topics = Vec::new();
+    while let Some(piece) = pieces.next_piece().await {
+        pieces::append(&mut topics, list(&context, piece, read_committed, &mut repeats).await);
+    }
+    ListOffsetsResponse::default().with_topics(topics)
+}
+
+async fn list(
+    context: &Context,
+    topics: Vec<ListOffsetsTopic>,
+    read_committed: bool,
+    repeats: &mut impl Iterator<Item = bool>,
+) -> Vec<ListOffsetsTopicResponse> {
     let mut asked = Vec::new();
-    for topic in &request.topics {
-        for partition in &topic.partitions {
+    for topic in &topics {
+        for (partition, is_repeated) in topic.partitions.iter().zip(repeats.by_ref()) {
             let question = Question {
                 timestamp: partition.timestamp,
                 epoch: EpochCheck(LeaderEpoch(if context.version >= 4 { partition.current_leader_epoch } else { -1 })),
                 read_committed,
+                is_repeated,
             };
             asked.push(Asked { topic: topic.name.clone(), partition: partition.partition_index, question });
         }
     }
-    let mut answers = ask_owners(&context, Some(Operation::Describe), &asked, find).await.into_iter();
-    let twice = asked_twice(&request);
-    let topics = request.topics.into_iter().map(|topic| {
-        let partitions = topic.partitions.iter().zip(answers.by_ref()).map(|(partition, answer)| {
+    let mut answers = ask_owners(context, Some(Operation::Describe), &asked, find).await.into_iter().zip(&asked);
+    let topics = topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.iter().zip(answers.by_ref()).map(|(partition, (answer, asked))| {
             let (code, found) = match answer {
-                _ if twice.contains(&(topic.name.clone(), partition.partition_index)) => {
-                    (ErrorCode::InvalidRequest, NOTHING)
-                }
+                _ if asked.question.is_repeated => (ErrorCode::InvalidRequest, NOTHING),
                 Ok(_) if !is_served(partition.timestamp, context.version) => (ErrorCode::UnsupportedVersion, NOTHING),
                 Ok(found) => (ErrorCode::None, found),
                 Err(code) => (code, NOTHING),
@@ -99,24 +122,35 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
         let partitions = partitions.collect();
         ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions)
     });
-    let topics = topics.collect();
-    ListOffsetsResponse::default().with_topics(topics)
+    topics.collect()
 }
 
 fn is_served(timestamp: i64, version: i16) -> bool {
     timestamp >= 0 || SPECIAL.iter().any(|(special, from)| *special == timestamp && *from <= version)
 }
 
-fn asked_twice(request: &ListOffsetsRequest) -> HashSet<(TopicName, i32)> {
-    let mut seen = HashSet::new();
-    let all = request
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.clone(), partition.partition_index)));
-    all.filter(|one| !seen.insert(one.clone())).collect()
+/// For each partition in the order of the request, whether the request names it more than once.
+fn find_repeats(topics: &[ListOffsetsTopic]) -> Vec<bool> {
+    let mut counts: HashMap<&TopicName, HashMap<i32, usize>> = HashMap::new();
+    for topic in topics {
+        let counts = counts.entry(&topic.name).or_default();
+        for partition in &topic.partitions {
+            *counts.entry(partition.partition_index).or_default() += 1;
+        }
+    }
+
+    let mut repeats = Vec::new();
+    for topic in topics {
+        let counts = counts.entry(&topic.name).or_default();
+        repeats.extend(topic.partitions.iter().map(|partition| counts.get(&partition.partition_index) != Some(&1)));
+    }
+    repeats
 }
 
 async fn find(core: Core, group: GroupId, question: Question) -> Result<Found, ErrorCode> {
+    if question.is_repeated {
+        return Err(ErrorCode::InvalidRequest);
+    }
     let is_search = question.timestamp >= 0 || question.timestamp == MAX_TIMESTAMP;
     let _memory =
         if is_search { Some(core.budgets.reads.for_search(&core.partition_here(group)?).await) } else { None };

@@ -4,6 +4,7 @@
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use thalweg_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use thalweg_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, VersionRange};
@@ -11,14 +12,27 @@ use thalweg_raft_types::GroupId;
 use thalweg_replica::partition::EpochCheck;
 
 use crate::cores::Core;
+use crate::handlers::pieces::{self, Pieces, of_topic};
 use crate::handlers::split::{Asked, ask_owners};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 4 };
 
+of_topic!(OffsetForLeaderTopic, topic, partitions: OffsetForLeaderPartition);
+of_topic!(OffsetForLeaderTopicResult, topic, partitions: EpochEndOffset);
+
 pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
+    let mut pieces = Pieces::new(request.topics);
+    let mut topics = Vec::new();
+    while let Some(piece) = pieces.next_piece().await {
+        pieces::append(&mut topics, find_ends(&context, piece).await);
+    }
+    OffsetForLeaderEpochResponse::default().with_topics(topics)
+}
+
+async fn find_ends(context: &Context, topics: Vec<OffsetForLeaderTopic>) -> Vec<OffsetForLeaderTopicResult> {
     let mut asked = Vec::new();
-    for topic in &request.topics {
+    for topic in &topics {
         for partition in &topic.partitions {
             let question =
                 (EpochCheck(LeaderEpoch(partition.current_leader_epoch)), LeaderEpoch(partition.leader_epoch));
@@ -27,8 +41,8 @@ pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochReques
     }
     // Kafka's replicas also send this request, so CLUSTER_ACTION suffices.
     let needed = (!context.is_allowed_to_cluster(Operation::ClusterAction)).then_some(Operation::Describe);
-    let mut answers = ask_owners(&context, needed, &asked, find).await.into_iter();
-    let topics = request.topics.into_iter().map(|topic| {
+    let mut answers = ask_owners(context, needed, &asked, find).await.into_iter();
+    let topics = topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(answers.by_ref()).map(|(partition, answer)| {
             let result = EpochEndOffset::default().with_partition(partition.partition);
             match answer {
@@ -39,8 +53,7 @@ pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochReques
         let partitions = partitions.collect();
         OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(partitions)
     });
-    let topics = topics.collect();
-    OffsetForLeaderEpochResponse::default().with_topics(topics)
+    topics.collect()
 }
 
 async fn find(

@@ -1,22 +1,38 @@
 //! Builds a fetch response. Records are sent from their existing buffers, without a copy.
 
-use std::collections::HashMap;
+use std::cell::RefCell;
 
+use futures::FutureExt as _;
+use indexmap::IndexMap;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::fetch_response::{FetchBody, FetchLayout, FetchPartition, FetchTopic};
 use thalweg_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData};
 use thalweg_protocol::messages::{BrokerId, ProducerId, TopicName};
+use thalweg_reactor::unblock;
 use uuid::Uuid;
 
 use crate::clients::fetch::look::{Offsets, Outcome};
 use crate::clients::fetch::partition_set::{Key, Outcomes, PartitionSet};
 use crate::clients::fetch::session::Mode;
+use crate::handlers::stepwise::Pace;
 use crate::handlers::topics;
 use crate::request::{Answer, Context};
+
+/// From this version on a response has a top-level error.
+const ERROR_FROM: i16 = 7;
+
+/// A worker encodes and frees a response with more partitions.
+const PARTITIONS_AT_ONCE_MAX: usize = 10_000;
 
 /// A response with only a top-level error.
 pub(super) fn refuse(context: &Context, error: ErrorCode) -> Answer {
     context.note_error(error);
+    if context.version < ERROR_FROM {
+        return Answer::Close(format!(
+            "its fetch failed with {error}, which version {} cannot report",
+            context.version
+        ));
+    }
     send(context, &FetchBody { error, ..FetchBody::default() })
 }
 
@@ -25,11 +41,11 @@ pub(super) fn nothing(context: &Context, session_id: i32) -> Answer {
     send(context, &FetchBody { session_id, ..FetchBody::default() })
 }
 
-pub(super) fn lay_out(
+pub(super) async fn lay_out(
     context: &Context,
     mode: Mode,
-    partitions: &mut PartitionSet,
-    outcomes: Outcomes,
+    partitions: &RefCell<PartitionSet>,
+    mut outcomes: Outcomes,
     read_committed: bool,
 ) -> Answer {
     let session_id = match mode {
@@ -38,23 +54,39 @@ pub(super) fn lay_out(
     };
     let mut moved = false;
     let mut by_topic = ByTopic::default();
-    partitions.tell(outcomes, |key, offsets, outcome| {
+    let mut count = 0;
+    let mut pace = Pace::of_partitions();
+    loop {
+        pace.advance().await;
+        let mut partitions = partitions.borrow_mut();
+        let Some((key, offsets, outcome)) = partitions.tell(&mut outcomes) else { break };
         moved |= matches!(outcome, Outcome::Failed(ErrorCode::NotLeaderOrFollower));
         by_topic.push(key, describe(context, key, offsets, outcome, read_committed));
-    });
+        count += 1;
+    }
+
     let mut body = FetchBody { session_id, topics: by_topic.topics, ..FetchBody::default() };
     if moved {
         body.node_endpoints = topics::endpoints(context).map(Into::into).collect();
     }
-    send(context, &body)
+    if count <= PARTITIONS_AT_ONCE_MAX {
+        return send(context, &body);
+    }
+    let Context { correlation_id, version, .. } = *context;
+    let positions = by_topic.positions;
+    let encoding = unblock(move || {
+        drop(positions);
+        encode(correlation_id, version, &body)
+    });
+    encoding.boxed_local().await
 }
 
 /// The topics of a response, each listed once.
 #[derive(Default)]
 struct ByTopic {
     topics: Vec<FetchTopic>,
-    /// Of all but the first, which is usually the only one.
-    positions: HashMap<(TopicName, Uuid), usize>,
+    /// Of all but the first, which is usually the only one. This map grows without hashing its keys again.
+    positions: IndexMap<(TopicName, Uuid), usize>,
 }
 
 impl ByTopic {
@@ -82,7 +114,11 @@ fn tell(aborted: &thalweg_storage::log::AbortedTransaction) -> AbortedTransactio
 }
 
 fn send(context: &Context, body: &FetchBody) -> Answer {
-    match FetchLayout::new(context.correlation_id, context.version, body) {
+    encode(context.correlation_id, context.version, body)
+}
+
+fn encode(correlation_id: i32, version: i16, body: &FetchBody) -> Answer {
+    match FetchLayout::new(correlation_id, version, body) {
         Ok(layout) => Answer::Send(layout.into_pieces().into()),
         Err(error) => Answer::Close(format!("a fetch response could not be encoded: {error}")),
     }

@@ -2,6 +2,7 @@
 //!
 //! Behaviour: responds once the offsets are durable. Unknown partitions and those without READ permission are rejected,
 //! and the other offsets are stored. The cluster's own restore may also commit beside members that read other topics.
+//! A request of more than one [piece](crate::handlers::pieces) is written in several batches.
 //!
 //! Version notes:
 //! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
@@ -10,35 +11,54 @@ use thalweg_coordinator::group::wire;
 use thalweg_messages::remote::RESTORING_MEMBER;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 
 use super::Refusals;
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
-use crate::handlers::groups;
+use crate::handlers::pieces::{self, Pieces, of_topic};
+use crate::handlers::{groups, split};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 10 };
 
+of_topic!(OffsetCommitRequestTopic, name & topic_id, partitions: OffsetCommitRequestPartition);
+of_topic!(OffsetCommitResponseTopic, name & topic_id, partitions: OffsetCommitResponsePartition);
+
 pub(crate) async fn handle(context: Context, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
     let has_ids = context.version >= TOPIC_IDS_VERSION;
-    if has_ids {
-        topic_ids::name_committed(&context.core.image(), &mut request);
+    let fits = groups::may_repeat(&request.group_id, context.memory.size.get().elements);
+    let mut pieces = Pieces::of_size(groups::piece_size(&request.group_id), std::mem::take(&mut request.topics));
+
+    let mut topics = Vec::new();
+    while let Some(piece) = pieces.next_piece().await {
+        request.topics = piece;
+        if has_ids {
+            topic_ids::name_committed(&context.core.image(), &mut request);
+        }
+        let mut response = if fits {
+            commit(&context, &request).await
+        } else {
+            wire::commit_error(&request, ErrorCode::InvalidCommitOffsetSize)
+        };
+        if has_ids {
+            topic_ids::identify_committed(&request, &mut response);
+        }
+        pieces::append(&mut topics, response.topics);
     }
-    let mut response = commit(&context, &request).await;
-    if has_ids {
-        topic_ids::identify_committed(&request, &mut response);
-    }
-    response
+    OffsetCommitResponse::default().with_topics(topics)
 }
 
 async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitResponse {
     let mut request = asked.clone();
     let mut refused = Refusals::new();
-    for topic in &mut request.topics {
+    for (position, topic) in request.topics.iter_mut().enumerate() {
+        let found = groups::find_committed(context, &topic.name);
         topic.partitions.retain(|partition| {
-            let code = groups::check_partition(context, &topic.name, partition.partition_index).err();
-            refused.extend(code.map(|code| ((topic.name.clone(), partition.partition_index), code)));
+            let code = split::group_of(&found, partition.partition_index).err();
+            refused.extend(code.map(|code| ((position, partition.partition_index), code)));
             code.is_none()
         });
     }
@@ -67,10 +87,10 @@ fn merge(asked: &OffsetCommitRequest, stored: OffsetCommitResponse, refused: &Re
     }
     let mut results = stored.topics.into_iter().flat_map(|topic| topic.partitions);
     let (mut topics, mut wholly_stored) = (Vec::new(), Vec::new());
-    for topic in &asked.topics {
+    for (position, topic) in asked.topics.iter().enumerate() {
         let (mut partitions, mut stored) = (Vec::new(), Vec::new());
         for index in topic.partitions.iter().map(|partition| partition.partition_index) {
-            if let Some(code) = refused.get(&(topic.name.clone(), index)) {
+            if let Some(code) = refused.get(&(position, index)) {
                 let partition = OffsetCommitResponsePartition::default().with_partition_index(index);
                 partitions.push(partition.with_error_code(code.code()));
             } else {

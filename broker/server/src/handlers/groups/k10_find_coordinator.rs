@@ -16,7 +16,8 @@ use thalweg_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinat
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::coordination::locate;
-use crate::handlers::{coordinators, topics};
+use crate::handlers::topics::BrokerAddress;
+use crate::handlers::{coordinators, stepwise, topics};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
@@ -32,15 +33,17 @@ const KNOWS_SHARE_FROM: i16 = 6;
 const TOPIC_ID_LENGTH: usize = 22;
 
 pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
-    let keys = if context.version >= 4 { request.coordinator_keys.clone() } else { vec![request.key.clone()] };
-    let checked: Vec<_> = keys.iter().map(|key| check(&context, request.key_type, key)).collect();
+    let keys = if context.version >= 4 { request.coordinator_keys } else { vec![request.key] };
+    let checked = stepwise::map(&keys, |key| check(&context, request.key_type, key)).await;
     let refused = match request.key_type {
         // An unauthorized request must not create the topic.
         _ if checked.iter().all(Result::is_err) => None,
         GROUP => coordinators::ensure_topic(&context, OFFSETS_TOPIC).await.err(),
         TRANSACTION => coordinators::ensure_topic(&context, STATE_TOPIC).await.err(),
         // Each key names a group, a topic's id and a partition.
-        SHARE if !keys.iter().all(|key| is_share_key(key)) => Some(ErrorCode::InvalidRequest),
+        SHARE if stepwise::map(&keys, |key| is_share_key(key)).await.contains(&false) => {
+            Some(ErrorCode::InvalidRequest)
+        }
         SHARE => coordinators::ensure_topic(&context, thalweg_coordinator::share::STATE_TOPIC).await.err(),
         _ => Some(ErrorCode::InvalidRequest),
     };
@@ -50,8 +53,12 @@ pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) ->
         _ => OFFSETS_TOPIC,
     };
     let keys = keys.into_iter().zip(checked);
-    let coordinators: Vec<Coordinator> =
-        keys.map(|(key, checked)| find(&context, topic, key, checked.err().or(refused))).collect();
+    let brokers: Vec<BrokerAddress> = topics::endpoints(&context).collect();
+    let found = |(key, checked): (StrBytes, Result<(), ErrorCode>)| {
+        let refused = checked.err().or(refused);
+        find(&context, &brokers, topic, key, refused)
+    };
+    let coordinators = stepwise::map(keys, found).await;
     if context.version >= 4 {
         return FindCoordinatorResponse::default().with_coordinators(coordinators);
     }
@@ -86,14 +93,20 @@ fn is_share_key(key: &str) -> bool {
     partition && topic && parts.next().is_some_and(|group| !group.trim().is_empty())
 }
 
-fn find(context: &Context, topic: &str, key: StrBytes, refused: Option<ErrorCode>) -> Coordinator {
+fn find(
+    context: &Context,
+    brokers: &[BrokerAddress],
+    topic: &str,
+    key: StrBytes,
+    refused: Option<ErrorCode>,
+) -> Coordinator {
     let leader = locate::leader_for(&context.core, topic, &key);
-    let endpoint = leader.and_then(|node| topics::endpoints(context).find(|broker| broker.node == node.0));
+    let endpoint = leader.and_then(|node| brokers.iter().find(|broker| broker.node == node.0));
     match (refused, endpoint) {
         (None, Some(broker)) => Coordinator::default()
             .with_key(key)
             .with_node_id(BrokerId(broker.node))
-            .with_host(broker.host)
+            .with_host(broker.host.clone())
             .with_port(broker.port),
         (code, _) => Coordinator::default()
             .with_key(key)

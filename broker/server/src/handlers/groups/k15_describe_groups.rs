@@ -3,7 +3,6 @@
 //! Version notes:
 //! - v3 authorized operations; v6 GROUP_ID_NOT_FOUND (KIP-1043)
 
-use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_groups_response::DescribedGroup;
@@ -11,16 +10,18 @@ use thalweg_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, 
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
-use crate::cores::Core;
 use crate::handlers::groups;
+use crate::handlers::stepwise::Pace;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
 
 pub(crate) async fn handle(context: Context, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
-    let described = groups::once(request.groups, |id| &id.0).into_iter().map(|id| describe(&context, id));
+    let described = groups::once(&context, request.groups).await.into_iter().map(|id| describe(&context, id));
     let mut described = join_bounded(described).await;
+    let mut pace = Pace::default();
     for group in described.iter_mut().filter(|group| group.error_code == 0) {
+        pace.advance().await;
         let asked = request.include_authorized_operations;
         group.authorized_operations = groups::operations(&context, asked, &group.group_id);
     }
@@ -42,14 +43,5 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
         }
     };
     let wanted = id.clone();
-    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
-        let hosted = core.shard::<GroupShard>(shard).await?;
-        let described = hosted.shard.borrow().describe(&wanted, version);
-        Ok::<_, ErrorCode>(described)
-    });
-    match asked.await {
-        Ok(Ok(described)) => described,
-        Ok(Err(code)) => failed(code),
-        Err(_) => failed(ErrorCode::NotCoordinator),
-    }
+    groups::describe(context, shard, move |shard| shard.describe(&wanted, version)).await.unwrap_or_else(failed)
 }

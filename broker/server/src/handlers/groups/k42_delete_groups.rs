@@ -1,5 +1,7 @@
 //! DeleteGroups
 
+use std::convert::identity;
+
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -7,14 +9,15 @@ use thalweg_protocol::messages::delete_groups_response::DeletableGroupResult;
 use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
 use thalweg_reactor::join_bounded;
 
-use crate::handlers::{groups, share};
+use crate::handlers::{groups, share, stepwise};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
 
 pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let results = request.groups_names.into_iter().map(|id| delete(&context, id));
-    DeleteGroupsResponse::default().with_results(join_bounded(results).await.into_iter().flatten().collect())
+    let results = join_bounded(results).await;
+    DeleteGroupsResponse::default().with_results(stepwise::map(results.into_iter().flatten(), identity).await)
 }
 
 async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {

@@ -1,24 +1,52 @@
 //! OffsetDelete (KIP-496)
+//!
+//! Behaviour: a request of more than one [piece](crate::handlers::pieces) is written in several batches. An error of the
+//! group ends it, and the earlier pieces stay deleted.
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use thalweg_protocol::{PartitionIndex, VersionRange};
 
-use crate::handlers::groups;
+use crate::handlers::pieces::{self, Pieces, of_topic};
+use crate::handlers::{groups, stepwise};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
+of_topic!(OffsetDeleteRequestTopic, name, partitions: OffsetDeleteRequestPartition);
+of_topic!(OffsetDeleteResponseTopic, name, partitions: OffsetDeleteResponsePartition);
+
 pub(crate) async fn handle(context: Context, mut request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+    let fits = groups::may_repeat(&request.group_id, context.memory.size.get().elements);
+    let mut pieces = Pieces::of_size(groups::piece_size(&request.group_id), std::mem::take(&mut request.topics));
+
+    let mut topics = Vec::new();
+    while let Some(piece) = pieces.next_piece().await {
+        let response = if fits {
+            delete(&context, request.clone().with_topics(piece)).await
+        } else {
+            OffsetDeleteResponse::default().with_error_code(ErrorCode::InvalidRequest.code())
+        };
+        if response.error_code != 0 {
+            stepwise::discard(&context, (pieces, topics)).await;
+            return response;
+        }
+        pieces::append(&mut topics, response.topics);
+    }
+    OffsetDeleteResponse::default().with_topics(topics)
+}
+
+async fn delete(context: &Context, mut request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let group = request.group_id.0.clone();
     let image = context.core.image();
     if let Err(code) = context.check_group(Operation::Delete, &group) {
         return OffsetDeleteResponse::default().with_error_code(code.code());
     }
-    let refused = take_refused(&context, &mut request);
-    match groups::tell(&context, &group, move |shard, caller, now| shard.delete_offsets(&request, caller, now)).await {
+    let refused = take_refused(context, &mut request);
+    match groups::tell(context, &group, move |shard, caller, now| shard.delete_offsets(&request, caller, now)).await {
         Ok(mut response) => {
             for topic in &mut response.topics {
                 let known = image.topic(topic.name.0.as_str());

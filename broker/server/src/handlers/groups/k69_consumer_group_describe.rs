@@ -5,7 +5,6 @@
 //! Version notes:
 //! - v1 reports whether a member uses the classic or the consumer protocol (KIP-1099)
 
-use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::consumer_group_describe_response::DescribedGroup;
@@ -13,21 +12,24 @@ use thalweg_protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDesc
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
-use crate::cores::Core;
 use crate::handlers::groups;
+use crate::handlers::stepwise::Pace;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
-    let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(|id| describe(&context, id));
+    let described = groups::once(&context, request.group_ids).await.into_iter().map(|id| describe(&context, id));
     let mut described = join_bounded(described).await;
+    let mut pace = Pace::default();
     for group in described.iter_mut().filter(|group| group.error_code == 0) {
+        pace.advance().await;
         let asked = request.include_authorized_operations;
         group.authorized_operations = groups::operations(&context, asked, &group.group_id);
         let assignments = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
         let topics = assignments.flat_map(|assignment| &assignment.topic_partitions).map(|of| of.topic_name.as_str());
-        if let Err(code) = groups::check_seen(&context, topics) {
+        let seen = groups::check_seen(&context, topics).await;
+        if let Err(code) = seen {
             let message = StrBytes::from_static_str(groups::DESCRIBES_HIDDEN_TOPICS);
             let hidden = DescribedGroup::default().with_group_id(group.group_id.clone());
             *group = hidden.with_error_code(code.code()).with_error_message(Some(message));
@@ -45,14 +47,5 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
-    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
-        let hosted = core.shard::<GroupShard>(shard).await?;
-        let described = hosted.shard.borrow().describe_consumer(&wanted);
-        Ok::<_, ErrorCode>(described)
-    });
-    match asked.await {
-        Ok(Ok(described)) => described,
-        Ok(Err(code)) => failed(code),
-        Err(_) => failed(ErrorCode::NotCoordinator),
-    }
+    groups::describe(context, shard, move |shard| shard.describe_consumer(&wanted)).await.unwrap_or_else(failed)
 }

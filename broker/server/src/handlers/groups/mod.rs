@@ -23,20 +23,25 @@ pub(crate) mod k68_consumer_group_heartbeat;
 pub(crate) mod k69_consumer_group_describe;
 pub mod topic_ids;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::pin::pin;
+use std::sync::Arc;
 
 use futures::channel::oneshot;
 use futures::future::{self, Either};
 use thalweg_coordinator::group::{Caller, Effect, GroupShard, OFFSETS_TOPIC, Response};
-use thalweg_coordinator::{Now, ReplyKind};
-use thalweg_model::metadata::features;
-use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_coordinator::{Now, ReplyKind, ReplyTo};
+use thalweg_model::limits::{MEMBER_REQUEST_ELEMENTS_MAX, MEMBER_REQUEST_SIZE_MAX_BYTES, REPEATED_GROUP_ID_MAX_BYTES};
+use thalweg_model::metadata::{Topic, features};
+use thalweg_model::security::acl::{Operation, ResourceType, Rights};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::TopicName;
-use thalweg_protocol::{PartitionIndex, StrBytes};
+use thalweg_protocol::messages::{GroupId as GroupName, TopicName};
+use thalweg_protocol::{Encodable, StrBytes};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::yield_if_due;
 
+use super::pieces::{NAME_BYTES_PER_ITEM, PIECE_SIZE_MAX};
+use super::stepwise::{self, Pace};
 use super::topics;
 use crate::coordination::locate;
 use crate::cores::Core;
@@ -47,10 +52,28 @@ use crate::request::acl::OPERATIONS_NOT_ASKED;
 const WAITING_MEMBER_BYTES: usize = 8 * 1024;
 
 /// Removes duplicate groups and keeps the order. Duplicates would let a client inflate the response without limit.
-pub fn once<T>(mut groups: Vec<T>, id: impl Fn(&T) -> &StrBytes) -> Vec<T> {
-    let mut seen = HashSet::new();
-    groups.retain(|group| seen.insert(id(group).clone()));
-    groups
+pub async fn once(context: &Context, groups: Vec<GroupName>) -> Vec<GroupName> {
+    stepwise::apart(context, move || stepwise::once(groups, |id| &id.0)).await
+}
+
+/// Refuses a member's request that is too large for one step of its coordinator.
+pub async fn admit<R: Send + 'static>(context: &Context, request: R) -> Result<R, ErrorCode> {
+    let size = context.memory.size.get();
+    if size.elements <= MEMBER_REQUEST_ELEMENTS_MAX && size.bytes <= MEMBER_REQUEST_SIZE_MAX_BYTES {
+        return Ok(request);
+    }
+    stepwise::discard(context, request).await;
+    Err(ErrorCode::InvalidRequest)
+}
+
+/// Whether a group's id is short enough to be repeated for each of a request's partitions.
+pub fn may_repeat(group: &str, partitions: usize) -> bool {
+    group.len().saturating_mul(partitions) <= REPEATED_GROUP_ID_MAX_BYTES
+}
+
+/// The size of the pieces of a request that writes offsets. Each offset's key repeats the group's id.
+pub fn piece_size(group: &str) -> usize {
+    PIECE_SIZE_MAX / (1 + group.len() / (4 * NAME_BYTES_PER_ITEM))
 }
 
 /// The client's authorized operations on a group, if requested.
@@ -59,8 +82,13 @@ pub fn operations(context: &Context, asked: bool, group: &str) -> i32 {
 }
 
 /// Checks that the client may describe all of a group's topics.
-pub fn check_seen<'a>(context: &Context, topics: impl IntoIterator<Item = &'a str>) -> Result<(), ErrorCode> {
-    topics.into_iter().try_for_each(|topic| context.check_topic(Operation::Describe, topic))
+pub async fn check_seen<'a>(context: &Context, topics: impl IntoIterator<Item = &'a str>) -> Result<(), ErrorCode> {
+    let mut pace = Pace::default();
+    for topic in topics {
+        pace.advance().await;
+        context.check_topic(Operation::Describe, topic)?;
+    }
+    Ok(())
 }
 
 /// The error message for a described group that fails [`check_seen`].
@@ -139,31 +167,70 @@ where
     F: FnOnce(&mut GroupShard, &Caller<K>, Now) -> Vec<Effect> + Send + 'static,
 {
     let shard = shard_of(&context.core, group)?;
-    let (version, client_id) = (context.version, context.client_id.clone().unwrap_or_default());
-    let client_host = context.client.java_host();
-    let rights = context.rights();
+    let origin = Origin::of(context);
     let owner = context.core.owner(shard);
     let asked = context.core.on(owner, move |core: Core| async move {
         check(&core, shard)?;
-        core.ask_shard(shard, move |shard: &mut GroupShard, token, now| {
-            handle(shard, &Caller { token, version, client_id, client_host, rights }, now)
-        })
-        .await
+        core.ask_shard(shard, move |shard: &mut GroupShard, token, now| handle(shard, &origin.caller(token), now)).await
     });
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
 
-/// The error for each partition whose offset is rejected.
-pub type Refusals = HashMap<(TopicName, i32), ErrorCode>;
+/// A [`Caller`] on its way to the shard's core, which adds the token.
+struct Origin {
+    version: i16,
+    client_id: StrBytes,
+    client_host: StrBytes,
+    rights: Rights,
+}
 
-/// Checks that the partition exists and that the client may read its topic.
-pub fn check_partition(context: &Context, topic: &TopicName, index: i32) -> Result<(), ErrorCode> {
+impl Origin {
+    fn of(context: &Context) -> Self {
+        Self {
+            version: context.version,
+            client_id: context.client_id.clone().unwrap_or_default(),
+            client_host: context.client.java_host(),
+            rights: context.rights(),
+        }
+    }
+
+    fn caller<K>(self, token: ReplyTo<K>) -> Caller<K> {
+        let Self { version, client_id, client_host, rights } = self;
+        Caller { token, version, client_id, client_host, rights }
+    }
+}
+
+/// Describes a group on its shard's core, and pays for the description there.
+pub async fn describe<D: Encodable + Send + 'static>(
+    context: &Context,
+    shard: GroupId,
+    describe: impl FnOnce(&GroupShard) -> D + Send + 'static,
+) -> Result<D, ErrorCode> {
+    let allowance = context.allowance();
+    allowance.check()?;
+    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
+        let hosted = core.shard::<GroupShard>(shard).await?;
+        // The jobs for many groups can arrive together.
+        yield_if_due().await;
+        allowance.check()?;
+        let described = describe(&hosted.shard.borrow());
+        yield_if_due().await;
+        allowance.pay_for(&described)?;
+        Ok::<_, ErrorCode>(described)
+    });
+    asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
+}
+
+/// The error for each partition whose offset is rejected, by its topic's position in the request and its index.
+pub type Refusals = HashMap<(usize, i32), ErrorCode>;
+
+/// Finds a topic whose offsets the client commits, and checks that the client may read it.
+pub fn find_committed(context: &Context, topic: &TopicName) -> Result<Arc<Topic>, ErrorCode> {
     // An empty name stands for an unknown topic id.
     if topic.is_empty() {
         return Err(ErrorCode::UnknownTopicOrPartition);
     }
-    let topic = topics::find(context, Some(Operation::Read), false, topic, uuid::Uuid::nil())?;
-    topic.partition(PartitionIndex(index)).map(drop).ok_or(ErrorCode::UnknownTopicOrPartition)
+    topics::find(context, Some(Operation::Read), false, topic, uuid::Uuid::nil())
 }
 
 /// A member that has moved here over a link finds no group of its kind, which clients take as fatal. It is told to join
@@ -171,15 +238,4 @@ pub fn check_partition(context: &Context, topic: &TopicName, index: i32) -> Resu
 pub(crate) fn heartbeat_code(core: &Core, member_epoch: i32, code: i16) -> i16 {
     let has_moved = member_epoch > 0 && code == ErrorCode::GroupIdNotFound.code() && core.image().has_had_links();
     if has_moved { ErrorCode::UnknownMemberId.code() } else { code }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn who_asks_twice_is_answered_once() {
-        let asked = ["b", "a", "b", "b", "c", "a"].map(StrBytes::from_static_str).to_vec();
-        assert_eq!(once(asked, |id| id), ["b", "a", "c"].map(StrBytes::from_static_str));
-    }
 }

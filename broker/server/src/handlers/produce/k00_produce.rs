@@ -25,27 +25,29 @@ use bytes::{Bytes, BytesMut};
 use futures::{FutureExt as _, future};
 use thalweg_cluster::Stopping;
 use thalweg_model::CoreId;
-use thalweg_model::config::SchemaRules;
-use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::produce_response::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, PartitionProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, PartitionProduceResponse,
 };
-use thalweg_protocol::messages::{BrokerId, ProduceResponse};
-use thalweg_protocol::records::{BatchHeader, ProduceRejection, check_produce_version, stamp};
-use thalweg_protocol::request::ProduceBody;
+use thalweg_protocol::messages::{BrokerId, ProduceRequest, ProduceResponse};
+use thalweg_protocol::records::{BatchHeader, ProduceRejection, stamp};
+use thalweg_protocol::request::{CheckedBody, DecodeError, GuardError, ProduceBody};
 use thalweg_protocol::{Few, KafkaOffset, StrBytes, VersionRange};
+use thalweg_reactor::{unblock, yield_if_due};
 use thalweg_replica::partition::{Admitted, Appended};
 
-use super::recompress::Recompression;
-use super::schemas::Validation;
+use super::plan::Plan;
 use super::transactional;
 use crate::append::{Item, Part, Timing, execute};
+use crate::handlers::stepwise::Pace;
 use crate::handlers::topics;
 use crate::request::{Answer, Context, Pending, Starting, encode_small};
 use crate::timeline::find_parents;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };
+
+/// The topics and partitions of a request that is planned in one step, and needs no payment.
+const USUAL_ELEMENTS_MAX: usize = 320;
 
 /// Items by owner. A list suffices, because a request has few owners, usually one.
 pub(crate) type Items = Few<(CoreId, Few<Item>)>;
@@ -58,19 +60,70 @@ pub(crate) fn items_of(items: &mut Items, owner: CoreId) -> Option<&mut Few<Item
 /// Splits the request by owner. Returns [`Starting::Ordering`] if a migration, verification or recompression delays
 /// sending the parts.
 pub(crate) fn start(context: Context, body: Bytes) -> Starting {
-    let request = match ProduceBody::read(&body, context.version) {
+    let request = match ProduceBody::read_at_most(USUAL_ELEMENTS_MAX, &body, context.version) {
         Ok(request) => request,
-        Err(error) => {
-            context.note_error(ErrorCode::InvalidRequest);
-            let close = Answer::Close(format!("unreadable ProduceRequest of version {}: {error}", context.version));
-            return Starting::Ordered(future::ready(close).boxed_local());
+        Err(DecodeError::Shape { source: GuardError::TooManyElements { .. }, .. }) => {
+            return Starting::Ordering(start_long(context, body).boxed_local());
         }
+        Err(error) => return Starting::Ordered(future::ready(unreadable(&context, &error)).boxed_local()),
     };
-    let acks = request.acks;
-    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
-    let transactional_id = request.transactional_id.clone();
-    let Plan { mut response, mut items, is_transactional, recompression, validation } =
-        plan(&context, request, body.len());
+    let mut plan = Plan::new(&request, body.len());
+    for topic in request.topics {
+        plan.add_topic(topic.name, topic.id, topic.partitions.len());
+        plan.add_partitions(&context, topic.partitions.into_iter());
+    }
+    send(context, body, plan)
+}
+
+/// Like [`start`], for a request with many partitions. It pays for them, and plans them in steps.
+async fn start_long(context: Context, body: Bytes) -> Pending {
+    match plan_long(&context, &body).await {
+        Ok(plan) => await_order(send(context, body, plan)).await,
+        Err(close) => future::ready(close).boxed_local(),
+    }
+}
+
+async fn plan_long(context: &Context, body: &Bytes) -> Result<Plan, Answer> {
+    let checked = CheckedBody::<ProduceRequest>::new(body.clone(), context.version);
+    let elements = checked.map_err(|error| unreadable(context, &error))?.elements();
+    // The response repeats only names, and the frame's memory covers those.
+    context.pay_for_request(elements, 0).await?;
+    yield_if_due().await;
+
+    let request = ProduceBody::read(body, context.version).map_err(|error| unreadable(context, &error))?;
+    let mut plan = Plan::new(&request, body.len());
+    let mut pace = Pace::default();
+    for topic in request.topics {
+        plan.add_topic(topic.name, topic.id, topic.partitions.len());
+        pace.advance().await;
+        let mut partitions = topic.partitions.into_iter();
+        while partitions.len() > 0 {
+            plan.add_partitions(context, partitions.by_ref().take(USUAL_ELEMENTS_MAX));
+            pace.advance().await;
+        }
+    }
+    yield_if_due().await;
+    Ok(plan)
+}
+
+#[cold]
+fn unreadable(context: &Context, error: &DecodeError) -> Answer {
+    context.note_error(ErrorCode::InvalidRequest);
+    Answer::Close(format!("unreadable ProduceRequest of version {}: {error}", context.version))
+}
+
+fn send(context: Context, body: Bytes, plan: Plan) -> Starting {
+    let Plan {
+        transactional_id,
+        acks,
+        timeout,
+        mut response,
+        mut items,
+        is_transactional,
+        recompression,
+        validation,
+        ..
+    } = plan;
     if let Some(group) = context.core.replicas.migrations.under_way()
         && items.iter().flat_map(|(_, items)| items).any(|item| item.group == group)
     {
@@ -111,7 +164,11 @@ pub(crate) fn start(context: Context, body: Bytes) -> Starting {
 /// Restarts the request after one of its partitions has migrated to another core.
 async fn start_after_migration(context: Context, body: Bytes) -> Pending {
     context.core.replicas.migrations.await_end().await;
-    match start(context, body) {
+    await_order(start(context, body)).await
+}
+
+async fn await_order(starting: Starting) -> Pending {
+    match starting {
         Starting::Ordered(answer) => answer,
         Starting::Ordering(ordering) => ordering.await,
     }
@@ -148,98 +205,6 @@ fn take_condition(items: &mut [Item]) -> Option<KafkaOffset> {
     Some(condition)
 }
 
-struct Plan {
-    /// The response, with the errors found so far.
-    response: ProduceResponse,
-    items: Items,
-    /// Whether any batch is transactional, including rejected batches.
-    is_transactional: bool,
-    recompression: Recompression,
-    validation: Validation,
-}
-
-/// Kafka's clients may write to `_schemas`, because Confluent's registry and Karapace are such clients.
-fn may_write(context: &Context, topic: &thalweg_model::metadata::Topic) -> bool {
-    if topic.internal {
-        return context.client.is_service_itself();
-    }
-    *topic.name != *thalweg_messages::topics::SCHEMAS_TOPIC || !context.client.is_service_for_user()
-}
-
-fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
-    let image = context.core.view.image();
-    let (mut items, mut recompression, mut validation) =
-        (Items::new(), Recompression::default(), Validation::default());
-    let mut is_transactional = false;
-    let mut responses = Vec::with_capacity(request.topics.len());
-    for (topic_slot, data) in request.topics.into_iter().enumerate() {
-        let topic =
-            topics::find_in(&image, context, Some(Operation::Write), context.version >= 13, &data.name, data.id)
-                .and_then(|topic| may_write(context, topic).then_some(topic).ok_or(ErrorCode::InvalidTopicException));
-        let validated = topic.ok().and_then(|topic| Some((topic, SchemaRules::of(&topic.configs)?)));
-        let mut partitions = Vec::with_capacity(data.partitions.len());
-        for (slot, partition) in data.partitions.into_iter().enumerate() {
-            let mut result = PartitionProduceResponse::default().with_index(partition.index.0).with_base_offset(-1);
-            let info =
-                topic.and_then(|topic| topic.partition(partition.index).ok_or(ErrorCode::UnknownTopicOrPartition));
-            let records = partition.records;
-            let transactional = records.as_ref().and_then(|records| transactional::beginning(context.version, records));
-            is_transactional |= transactional.is_some();
-            match (info, records) {
-                (Ok(_), Some(records)) if refuse_codec(context.version, &records, &mut result) => {}
-                (Ok(info), Some(records)) => {
-                    if let Ok(topic) = topic {
-                        recompression.consider(&context.core, topic, (topic_slot, slot), &records, size_bytes);
-                    }
-                    if let Some((topic, rules)) = validated {
-                        validation.consider(&context.core, topic, rules, (topic_slot, slot), &records);
-                    }
-                    let item = Item {
-                        slot: (topic_slot, slot),
-                        group: info.group,
-                        transactional,
-                        connected_at: transactional::connected_at(context, transactional),
-                        records,
-                        guard: None,
-                        checked: None,
-                    };
-                    let owner = context.core.owner(info.group);
-                    match items_of(&mut items, owner) {
-                        Some(items) => items.push(item),
-                        None => items.push((owner, Few::from_buf([item]))),
-                    }
-                }
-                (Ok(_), None) => result.error_code = ErrorCode::InvalidRecord.code(),
-                (Err(code), _) => result.error_code = code.code(),
-            }
-            partitions.push(result);
-        }
-        responses.push(
-            TopicProduceResponse::default()
-                .with_name(data.name)
-                .with_topic_id(data.id)
-                .with_partition_responses(partitions),
-        );
-    }
-    Plan {
-        response: ProduceResponse::default().with_responses(responses),
-        items,
-        is_transactional,
-        recompression,
-        validation,
-    }
-}
-
-/// Rejects zstd in a Produce version that predates it. Returns true if the batch was rejected.
-fn refuse_codec(version: i16, records: &Bytes, result: &mut PartitionProduceResponse) -> bool {
-    let refused = check_produce_version(version, records).err();
-    if let Some(rejection) = &refused {
-        result.error_code = rejection.code.code();
-        result.error_message = Some(StrBytes::from_string(rejection.message.clone()));
-    }
-    refused.is_some()
-}
-
 /// Puts the owners' outcomes into the response, on the connection's core.
 async fn finish(
     context: Context,
@@ -259,22 +224,41 @@ async fn finish(
             context.timeline.set_ready(|| done);
         }
     }
+    let mut pace = Pace::of_partitions();
     for outcome in done.iter_mut().flat_map(|part| part.outcomes.drain(..)) {
+        pace.advance().await;
         let (topic, partition) = outcome.slot;
         let slot = response.responses.get_mut(topic).and_then(|topic| topic.partition_responses.get_mut(partition));
         if let Some(slot) = slot {
             fill(slot, outcome.result);
         }
     }
+    if context.memory.is_large() {
+        return Box::pin(respond_large(&context, acks, response)).await;
+    }
     context.note_errors(&response);
-    if let Some(reason) = transactional::reason_to_close(&response) {
-        return Answer::Close(reason);
+    if let Some(answer) = answer_without_response(acks, &response) {
+        return answer;
     }
-    if acks == 0 {
-        return finish_unacknowledged(&response);
-    }
-    name_leader(&context, &mut response);
+    name_leader(&context, &mut response).await;
     encode_small(context.correlation_id, context.version, &response)
+}
+
+/// A worker counts the errors and frees the response, also if it is not sent.
+async fn respond_large(context: &Context, acks: i16, mut response: ProduceResponse) -> Answer {
+    name_leader(context, &mut response).await;
+    let checking = unblock(move || (answer_without_response(acks, &response), response));
+    let (instead, response) = checking.await;
+    let answer = context.respond_apart(response).await;
+    instead.unwrap_or(answer)
+}
+
+/// The answer, if the response is not sent.
+fn answer_without_response(acks: i16, response: &ProduceResponse) -> Option<Answer> {
+    if let Some(reason) = transactional::reason_to_close(response) {
+        return Some(Answer::Close(reason));
+    }
+    (acks == 0).then(|| finish_unacknowledged(response))
 }
 
 /// acks=0 has no response to carry an error. Closing the connection makes the client refresh its metadata, as in Kafka.
@@ -312,15 +296,20 @@ fn fill(slot: &mut PartitionProduceResponse, result: Result<Appended, ProduceRej
 }
 
 /// Adds the current leader and the brokers' addresses to NOT_LEADER_OR_FOLLOWER errors (KIP-951).
-fn name_leader(context: &Context, response: &mut ProduceResponse) {
+async fn name_leader(context: &Context, response: &mut ProduceResponse) {
     if context.version < 10 {
         return;
     }
     let mut moved = false;
+    let mut pace = Pace::of_partitions();
     for topic in &mut response.responses {
+        pace.advance().await;
         let (name, id) = (&topic.name, topic.topic_id);
-        let elsewhere = |slot: &&mut PartitionProduceResponse| slot.error_code == ErrorCode::NotLeaderOrFollower.code();
-        for slot in topic.partition_responses.iter_mut().filter(elsewhere) {
+        for slot in &mut topic.partition_responses {
+            pace.advance().await;
+            if slot.error_code != ErrorCode::NotLeaderOrFollower.code() {
+                continue;
+            }
             let leader = topics::leader(context, name, id, slot.index);
             slot.current_leader = LeaderIdAndEpoch::default()
                 .with_leader_id(BrokerId(leader.node.map_or(-1, |node| node.0)))

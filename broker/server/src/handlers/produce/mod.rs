@@ -1,6 +1,7 @@
 //! The Produce API.
 
 pub(crate) mod k00_produce;
+mod plan;
 mod recompress;
 mod schemas;
 pub mod transactional;

@@ -20,7 +20,7 @@ use thalweg_replica::partition::Checked;
 use thalweg_service::hooks::GlanceTime;
 
 use super::k00_produce::Items;
-use crate::append::Item;
+use crate::append::{Item, RecordErrors};
 use crate::cores::Core;
 
 type Slot = (usize, usize);
@@ -134,9 +134,13 @@ impl Recompression {
     fn check(self, now: TimestampMs) -> BTreeMap<Slot, Checked> {
         let mut all = BTreeMap::new();
         let mut growth_bytes = 0;
+        let mut errors = RecordErrors::default();
         for Batch { slot, records, rules, suits_owner, .. } in self.batches {
             if growth_bytes < RECOMPRESSED_MAX_BYTES {
-                let checked = validate_produced(&records, &rules, now);
+                let mut checked = validate_produced(&records, &rules, now);
+                if let Err(rejection) = &mut checked {
+                    errors.limit(rejection);
+                }
                 growth_bytes += checked.as_ref().map_or(0, |valid| valid.bytes.len().saturating_sub(records.len()));
                 all.insert(slot, checked);
             } else if !suits_owner {

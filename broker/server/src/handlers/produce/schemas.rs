@@ -1,16 +1,18 @@
 //! Validates records against the schema registry, in topics that ask for it. A batch that is not valid at a glance goes
 //! to the registry's threads. The connection's next request waits, which preserves the order.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use thalweg_model::config::SchemaRules;
 use thalweg_model::metadata::Topic;
+use thalweg_reactor::join_bounded;
 use thalweg_service::hooks::{Batch, GlanceTime};
 
 use super::k00_produce::Items;
+use crate::append::RecordErrors;
 use crate::cores::Core;
 
 /// The undecided batches of one request.
@@ -47,10 +49,14 @@ impl Validation {
     /// Stores the refusals in `items`.
     pub(super) async fn run(self, core: &Core, items: &mut Items) {
         let Some(registry) = core.shared.services.hooks.registry.get() else { return };
-        let validate =
-            |(slot, batch, bytes_max)| async move { Some((slot, registry.validate(batch, bytes_max).await.err()?)) };
+        let errors = &RefCell::new(RecordErrors::default());
+        let validate = |(slot, batch, bytes_max)| async move {
+            let mut refusal = registry.validate(batch, bytes_max).await.err()?;
+            errors.borrow_mut().limit(&mut refusal);
+            Some((slot, refusal))
+        };
         let mut refusals: BTreeMap<_, _> =
-            join_all(self.batches.into_iter().map(validate)).await.into_iter().flatten().collect();
+            join_bounded(self.batches.into_iter().map(validate)).await.into_iter().flatten().collect();
         for item in items.iter_mut().flat_map(|(_, items)| items) {
             // The batch's own faults come first.
             if let Some(refusal) = refusals.remove(&item.slot)

@@ -24,6 +24,7 @@ use thalweg_replica::partition::{Beginning, SUPERSEDED};
 use super::k00_produce::{Items, items_of};
 use crate::append::Item;
 use crate::cores::Core;
+use crate::handlers::stepwise::Pace;
 use crate::handlers::transactions::verification::{self, Abilities, Named, Patience};
 use crate::request::Context;
 
@@ -122,13 +123,19 @@ impl Transaction {
                 break (asked, answers);
             }
         };
+        let mut pace = Pace::of_partitions();
+        let mut has_refused = false;
         for (Asked { owner, slot, guard }, code) in asked.into_iter().zip(answers) {
-            if code == ErrorCode::None {
-                let of_owner = items_of(items, owner).into_iter().flatten();
-                of_owner.filter(|item| item.slot == slot).for_each(|item| item.guard = Some(guard));
-            } else {
-                refuse(response, items, (owner, slot), code);
+            pace.advance().await;
+            if code != ErrorCode::None {
+                refuse(response, slot, code);
+                has_refused = true;
+            } else if let Some(item) = find_item(items, owner, slot) {
+                item.guard = Some(guard);
             }
+        }
+        if has_refused {
+            remove_refused(response, items);
         }
         items.retain(|(_, items)| !items.is_empty());
     }
@@ -144,14 +151,23 @@ async fn begin(context: &Context, response: &mut ProduceResponse, items: &mut It
     });
     let begun: Vec<_> = join_all(parts).await;
     let mut asked = Vec::new();
+    let mut pace = Pace::of_partitions();
+    let mut has_refused = false;
     for (owner, begun) in begun {
         for (slot, guard) in begun {
+            pace.advance().await;
             match guard {
                 Ok(Some(guard)) => asked.push(Asked { owner, slot, guard }),
                 Ok(None) => {}
-                Err(code) => refuse(response, items, (owner, slot), code),
+                Err(code) => {
+                    refuse(response, slot, code);
+                    has_refused = true;
+                }
             }
         }
+    }
+    if has_refused {
+        remove_refused(response, items);
     }
     asked
 }
@@ -178,11 +194,26 @@ fn partition_of(context: &Context, response: &ProduceResponse, slot: (usize, usi
     Some((TopicName(StrBytes::from_string(name)), index))
 }
 
-/// Removes an item and puts its error into the response.
-fn refuse(response: &mut ProduceResponse, items: &mut Items, (owner, slot): (CoreId, (usize, usize)), code: ErrorCode) {
-    if let Some(items) = items_of(items, owner) {
-        items.retain(|item| item.slot != slot);
+/// An owner's items are in the order of their slots.
+fn find_item(items: &mut Items, owner: CoreId, slot: (usize, usize)) -> Option<&mut Item> {
+    let items = items_of(items, owner)?;
+    let position = items.binary_search_by_key(&slot, |item| item.slot).ok()?;
+    items.get_mut(position)
+}
+
+/// Removes the items that have an error in the response.
+fn remove_refused(response: &ProduceResponse, items: &mut Items) {
+    let is_refused = |(topic, partition): (usize, usize)| {
+        let result = response.responses.get(topic).and_then(|topic| topic.partition_responses.get(partition));
+        result.is_none_or(|result| result.error_code != 0)
+    };
+    for (_, items) in items {
+        items.retain(|item| !is_refused(item.slot));
     }
+}
+
+/// Puts an item's error into the response. [`remove_refused`] must follow.
+fn refuse(response: &mut ProduceResponse, slot: (usize, usize), code: ErrorCode) {
     let place = response.responses.get_mut(slot.0).and_then(|topic| topic.partition_responses.get_mut(slot.1));
     let Some(place) = place else { return };
     let (code, message) = told(code);

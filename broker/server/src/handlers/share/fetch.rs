@@ -18,6 +18,7 @@ use thalweg_storage::log::{AbortedTransaction, Extent, LogRef, ReadStart, read_w
 
 use crate::clients::fetch::watch::Watch;
 use crate::cores::Core;
+use crate::handlers::stepwise::Pace;
 use crate::reads::read::begin_read_ahead;
 use crate::reads::watch::Registered;
 
@@ -97,7 +98,9 @@ impl Got {
 /// Acquires available records up to the limits in `order`. Does not wait for more.
 pub async fn acquire(core: Core, order: Order) -> Vec<Got> {
     let (mut left, mut all) = (order.left, Vec::with_capacity(order.items.len()));
+    let mut pace = Pace::default();
     for item in &order.items {
+        pace.advance().await;
         if left.is_used_up() {
             break;
         }
@@ -318,8 +321,8 @@ pub fn wait(core: Core, items: Vec<Item>, deadline: Instant, name: (CoreId, u64)
         loop {
             // Watch before checking, so that records that arrive in between are not missed.
             let seen = watch.signal.count();
+            let some = may_any_give(&core, &items, watch).await;
             let left = deadline.saturating_duration_since(Instant::now());
-            let some = items.iter().any(|item| may_give(&core, item, watch));
             if some || left.is_zero() || watch.is_called_off() || core.shared.is_stopping() {
                 break;
             }
@@ -327,6 +330,17 @@ pub fn wait(core: Core, items: Vec<Item>, deadline: Instant, name: (CoreId, u64)
         }
         drop(registered);
     }
+}
+
+async fn may_any_give(core: &Core, items: &[Item], watch: &Watch) -> bool {
+    let mut pace = Pace::default();
+    for item in items {
+        pace.advance().await;
+        if may_give(core, item, watch) {
+            return true;
+        }
+    }
+    false
 }
 
 fn may_give(core: &Core, item: &Item, watch: &Watch) -> bool {

@@ -19,6 +19,10 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
     let failed = |code: ErrorCode| ShareGroupHeartbeatResponse::default().with_error_code(code.code());
+    let request = match groups::admit(&context, request).await {
+        Ok(request) => request,
+        Err(code) => return failed(code),
+    };
     if let Err(code) = share::check_enabled(&context.core) {
         return failed(code);
     }
@@ -30,7 +34,8 @@ pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest
         return failed(ErrorCode::InvalidRequest);
     }
     let topics = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
-    if let Err(code) = groups::check_seen(&context, topics) {
+    let seen = groups::check_seen(&context, topics).await;
+    if let Err(code) = seen {
         return failed(code);
     }
     match groups::tell(&context, &group, move |shard, caller, now| shard.share_heartbeat(&request, caller, now)).await {

@@ -1,6 +1,5 @@
 //! ShareGroupDescribe (KIP-932)
 
-use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::share_group_describe_response::DescribedGroup;
@@ -8,21 +7,24 @@ use thalweg_protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupD
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
-use crate::cores::Core;
+use crate::handlers::stepwise::Pace;
 use crate::handlers::{groups, share};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {
-    let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(|id| describe(&context, id));
+    let described = groups::once(&context, request.group_ids).await.into_iter().map(|id| describe(&context, id));
     let mut described = join_bounded(described).await;
+    let mut pace = Pace::default();
     for group in described.iter_mut().filter(|group| group.error_code == 0) {
+        pace.advance().await;
         let asked = request.include_authorized_operations;
         group.authorized_operations = groups::operations(&context, asked, &group.group_id);
         let assignments = group.members.iter().flat_map(|member| [&member.assignment]);
         let topics = assignments.flat_map(|assignment| &assignment.topic_partitions).map(|of| of.topic_name.as_str());
-        if let Err(code) = groups::check_seen(&context, topics) {
+        let seen = groups::check_seen(&context, topics).await;
+        if let Err(code) = seen {
             let message = StrBytes::from_static_str(groups::DESCRIBES_HIDDEN_TOPICS);
             let hidden = DescribedGroup::default().with_group_id(group.group_id.clone());
             *group = hidden.with_error_code(code.code()).with_error_message(Some(message));
@@ -40,14 +42,5 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
-    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
-        let hosted = core.shard::<GroupShard>(shard).await?;
-        let described = hosted.shard.borrow().describe_share(&wanted);
-        Ok::<_, ErrorCode>(described)
-    });
-    match asked.await {
-        Ok(Ok(described)) => described,
-        Ok(Err(code)) => failed(code),
-        Err(_) => failed(ErrorCode::NotCoordinator),
-    }
+    groups::describe(context, shard, move |shard| shard.describe_share(&wanted)).await.unwrap_or_else(failed)
 }

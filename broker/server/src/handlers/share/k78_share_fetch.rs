@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::{self, LocalBoxFuture};
+use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use indexmap::IndexMap;
@@ -22,6 +22,7 @@ use thalweg_coordinator::share::partition::{Acknowledgement, Wanted};
 use thalweg_model::CoreId;
 use thalweg_model::limits::SHARE_FETCH_RECORDS_MAX;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::share_fetch_request::{FetchTopic, ForgottenTopic};
 use thalweg_protocol::messages::share_fetch_response::{AcquiredRecords, PartitionData, ShareFetchableTopicResponse};
 use thalweg_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
 use thalweg_protocol::{StrBytes, VersionRange, share_fetch_pieces};
@@ -32,9 +33,10 @@ use super::fetch::{Got, Item, Left, Order, acquire, wait};
 use crate::clients::fetch::memory::Held;
 use crate::clients::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
+use crate::handlers::stepwise::{self, Pace};
 use crate::handlers::{coordinators, share};
 use crate::reads::watch::{Waits, until};
-use crate::request::{Answer, Context, Loan, decode};
+use crate::request::{Answer, Context, Loan};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
@@ -52,19 +54,25 @@ const SPARE_SHARE: usize = 16;
 /// The limit on a fetch's reservations after its deadline. The second is for a batch that proves larger than its window.
 const LATE_RESERVATIONS_MAX: usize = 2;
 
-pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
-    match decode::<ShareFetchRequest>(&context, &mut body) {
-        Ok(request) => answer(context, request).boxed_local(),
-        Err(close) => future::ready(close).boxed_local(),
-    }
+pub(crate) fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, Answer> {
+    answer(context, body).boxed_local()
 }
 
-async fn answer(context: Context, request: ShareFetchRequest) -> Answer {
+async fn answer(context: Context, body: Bytes) -> Answer {
+    let request = match context.take_request(body).await {
+        Ok(request) => request,
+        Err(close) => return close,
+    };
     let refuse = |code: ErrorCode| context.respond(&ShareFetchResponse::default().with_error_code(code.code()));
     fetch(&context, request).await.unwrap_or_else(refuse)
 }
 
-async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<Answer, ErrorCode> {
+async fn fetch(context: &Context, mut request: ShareFetchRequest) -> Result<Answer, ErrorCode> {
+    let topics = std::mem::take(&mut request.topics);
+    let forgotten = std::mem::take(&mut request.forgotten_topics_data);
+    let renews = request.is_renew_ack;
+    let asked = stepwise::apart(context, move || Asked::of(&topics, &forgotten, renews)).await;
+
     share::check_enabled(&context.core)?;
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let deadline = Instant::now() + wait.min(context.core.shared.config.connections_max_idle);
@@ -74,19 +82,20 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<Answer, 
         return Err(ErrorCode::InvalidRequest);
     }
     coordinators::ensure_topic(context, thalweg_coordinator::share::STATE_TOPIC).await?;
-    let (epoch, renews) = (request.share_session_epoch, request.is_renew_ack);
+    let epoch = request.share_session_epoch;
     let size_wanted_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
     let limit = Wanted {
         records_max: i64::from(request.max_records).min(SHARE_FETCH_RECORDS_MAX),
         exactly: request.share_acquire_mode == RECORD_LIMIT,
         batch_size: i64::from(request.batch_size),
     };
-    let asked = Asked::of(&request);
     drop(request);
+    share::check_count(&member, asked.named.len().max(asked.forgotten.len()))?;
     let wanted = open(context, &member, epoch, &asked).await?;
     let acknowledged = share::acknowledge(context, &member, asked.acknowledged).await;
     let mut answers: Answers = IndexMap::new();
     let mut bytes = 0;
+    let mut pace = Pace::of_partitions();
     if epoch == FINAL_EPOCH {
         share::release(&context.core, &member, wanted).await;
     } else if !renews {
@@ -103,6 +112,7 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<Answer, 
             gather(context, &member, &wanted, Left { wanted: limit, size_bytes, memory_bytes: 0 }, deadline).await;
         context.memory.lend(held.map(|held| loan(held, &found)));
         for (partition, got) in found {
+            pace.advance().await;
             bytes += got.size_bytes();
             if got.is_news() || epoch == INITIAL_EPOCH {
                 answers.insert(partition, told(partition, got));
@@ -117,11 +127,12 @@ async fn fetch(context: &Context, request: ShareFetchRequest) -> Result<Answer, 
         meter.has_fetched(bytes);
     }
     for (partition, code) in acknowledged {
+        pace.advance().await;
         let answer = answers.entry(partition).or_insert_with(|| told(partition, Got::default()));
         answer.0.acknowledge_error_code = code.code();
     }
     let lock_ms = context.core.share_settings(&member.group).limits.lock_duration_ms;
-    Ok(lay_out(context, lock_ms, answers))
+    Ok(lay_out(context, lock_ms, answers).await)
 }
 
 fn loan(held: Held, found: &[(TopicIndex, Got)]) -> Loan {
@@ -151,9 +162,9 @@ struct Asked {
 }
 
 impl Asked {
-    fn of(request: &ShareFetchRequest) -> Self {
+    fn of(topics: &[FetchTopic], forgotten: &[ForgottenTopic], renews: bool) -> Self {
         let mut asked = Self { named: Vec::new(), forgotten: Vec::new(), acknowledged: Vec::new() };
-        for topic in &request.topics {
+        for topic in topics {
             for partition in &topic.partitions {
                 let of = (topic.topic_id, partition.partition_index);
                 asked.named.push(of);
@@ -163,12 +174,11 @@ impl Asked {
                         last: batch.last_offset,
                         types: batch.acknowledge_types.clone(),
                     });
-                    let (batches, renews) = (batches.collect(), request.is_renew_ack);
-                    asked.acknowledged.push(Acknowledged { partition: of, batches, renews });
+                    asked.acknowledged.push(Acknowledged { partition: of, batches: batches.collect(), renews });
                 }
             }
         }
-        for topic in &request.forgotten_topics_data {
+        for topic in forgotten {
             asked.forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
         }
         asked
@@ -206,7 +216,7 @@ async fn gather(
     all: Left,
     deadline: Instant,
 ) -> (Vec<(TopicIndex, Got)>, Option<Held>) {
-    let (by_owner, mut refused) = plan(context, member, wanted);
+    let (by_owner, mut refused) = plan(context, member, wanted).await;
     loop {
         let (mut found, held) = acquire_admitted(context, member, &by_owner, all, deadline).await;
         let settled = !refused.is_empty() || found.iter().any(Got::is_news);
@@ -265,9 +275,11 @@ async fn acquire_in_turn(context: &Context, member: &Member, by_owner: &ByOwner,
 
 type ByOwner = BTreeMap<CoreId, Vec<Item>>;
 
-fn plan(context: &Context, member: &Member, wanted: &[TopicIndex]) -> (ByOwner, Vec<Got>) {
+async fn plan(context: &Context, member: &Member, wanted: &[TopicIndex]) -> (ByOwner, Vec<Got>) {
     let (mut by_owner, mut refused) = (ByOwner::new(), Vec::new());
+    let mut pace = Pace::of_partitions();
     for (slot, partition) in wanted.iter().enumerate() {
+        pace.advance().await;
         match share::find(context, *partition) {
             Ok(group) => {
                 let key = StateKey { group: member.group.clone(), topic: partition.0, partition: partition.1 };
@@ -311,14 +323,17 @@ fn told((_, index): TopicIndex, got: Got) -> Told {
 }
 
 /// Records are sent from their existing buffers, without a copy.
-fn lay_out(context: &Context, lock_ms: i32, answers: Answers) -> Answer {
+async fn lay_out(context: &Context, lock_ms: i32, answers: Answers) -> Answer {
     let mut by_topic: IndexMap<uuid::Uuid, Vec<Told>> = IndexMap::new();
+    let mut pace = Pace::of_partitions();
     for ((topic, _), told) in answers {
+        pace.advance().await;
         by_topic.entry(topic).or_default().push(told);
     }
     let (mut response, mut records) =
         (ShareFetchResponse::default().with_acquisition_lock_timeout_ms(lock_ms), Vec::new());
     for (id, told) in by_topic {
+        pace.advance().await;
         let (partitions, batches): (Vec<_>, Vec<_>) = told.into_iter().unzip();
         response.responses.push(ShareFetchableTopicResponse::default().with_topic_id(id).with_partitions(partitions));
         records.extend(batches);

@@ -16,7 +16,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::Acknowledged;
 use crate::clients::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
-use crate::handlers::share;
+use crate::handlers::{share, stepwise};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
@@ -32,14 +32,26 @@ async fn acknowledge(
     context: &Context,
     request: ShareAcknowledgeRequest,
 ) -> Result<ShareAcknowledgeResponse, ErrorCode> {
-    share::check_enabled(&context.core)?;
-    let member = share::member(context, request.group_id.clone(), request.member_id.clone())?;
+    let group = request.group_id.clone();
+    let member_id = request.member_id.clone();
     let epoch = request.share_session_epoch;
+    let asked = stepwise::apart(context, move || asked(&request)).await;
+
+    share::check_enabled(&context.core)?;
+    let member = share::member(context, group, member_id)?;
+    share::check_count(&member, asked.len())?;
     let session = use_session(context, &member, epoch).await?;
-    let results = share::acknowledge(context, &member, asked(&request)).await;
+    let results = share::acknowledge(context, &member, asked).await;
     if epoch == FINAL_EPOCH {
         share::release(&context.core, &member, session).await;
     }
+
+    let topics = stepwise::apart(context, move || by_topic(results)).await;
+    let lock_ms = context.core.share_settings(&member.group).limits.lock_duration_ms;
+    Ok(ShareAcknowledgeResponse::default().with_acquisition_lock_timeout_ms(lock_ms).with_responses(topics))
+}
+
+fn by_topic(results: Vec<(TopicIndex, ErrorCode)>) -> Vec<ShareAcknowledgeTopicResponse> {
     let mut topics: IndexMap<uuid::Uuid, Vec<PartitionData>> = IndexMap::new();
     for ((topic, index), code) in results {
         let message = (code == ErrorCode::InvalidRecordState).then(|| StrBytes::from_static_str(code.name()));
@@ -49,9 +61,7 @@ async fn acknowledge(
     }
     let topic =
         |(id, partitions)| ShareAcknowledgeTopicResponse::default().with_topic_id(id).with_partitions(partitions);
-    let lock_ms = context.core.share_settings(&member.group).limits.lock_duration_ms;
-    let response = ShareAcknowledgeResponse::default().with_acquisition_lock_timeout_ms(lock_ms);
-    Ok(response.with_responses(topics.into_iter().map(topic).collect()))
+    topics.into_iter().map(topic).collect()
 }
 
 fn asked(request: &ShareAcknowledgeRequest) -> Vec<Acknowledged> {

@@ -10,6 +10,7 @@ use thalweg_protocol::messages::{InitializeShareGroupStateRequest, InitializeSha
 use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
+use crate::handlers::stepwise;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
@@ -18,6 +19,7 @@ pub(crate) async fn handle(
     context: Context,
     request: InitializeShareGroupStateRequest,
 ) -> InitializeShareGroupStateResponse {
+    let group = state::admit(&context, &request.group_id);
     // An empty group id gets an empty response. Partitions run concurrently, so that they share a write to the drive.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {
@@ -27,12 +29,14 @@ pub(crate) async fn handle(
                 start_offset: partition.start_offset,
                 leader_epoch: 0,
             };
-            let kept = state::ask(&context, &request.group_id, (topic.topic_id, partition.partition), ask).await;
+            let kept = state::ask(&context, &group, (topic.topic_id, partition.partition), ask).await;
             let (code, message) = state::told(kept.err());
             let result = PartitionResult::default().with_partition(partition.partition);
             result.with_error_code(code).with_error_message(message)
         });
         InitializeStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
-    InitializeShareGroupStateResponse::default().with_results(join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await)
+    let results = join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await;
+    stepwise::discard(&context, request).await;
+    InitializeShareGroupStateResponse::default().with_results(results)
 }

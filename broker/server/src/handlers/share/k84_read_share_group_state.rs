@@ -1,7 +1,7 @@
 //! ReadShareGroupState (KIP-932)
 //!
 //! Behaviour: returns the stored state of share-partitions, and fences writes from leader epochs older than the
-//! request's.
+//! request's. A second read changes nothing more, so the handler may run again.
 
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, partition as kept};
@@ -13,24 +13,32 @@ use thalweg_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupState
 use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
+use crate::handlers::stepwise;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 pub(crate) async fn handle(context: Context, request: ReadShareGroupStateRequest) -> ReadShareGroupStateResponse {
+    let group = state::admit(&context, &request.group_id);
     // An empty group id gets an empty response. Partitions run concurrently, so that they share a write to the drive.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {
         let partitions = topic.partitions.iter().map(async |partition| {
             let ask = Ask::Read { leader_epoch: partition.leader_epoch };
-            let kept = state::ask(&context, &request.group_id, (topic.topic_id, partition.partition), ask).await;
+            let kept = state::ask(&context, &group, (topic.topic_id, partition.partition), ask).await;
             // An uninitialized share-partition cannot be read.
             let kept = kept.and_then(|kept| kept.ok_or(ErrorCode::InvalidRequest));
-            result(partition.partition, kept)
+            let paid = kept.and_then(|kept| {
+                context.allowance().pay(2 * size_of::<StateBatch>() * kept.batches.len())?;
+                Ok(kept)
+            });
+            result(partition.partition, paid)
         });
         ReadStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
-    ReadShareGroupStateResponse::default().with_results(join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await)
+    let results = join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await;
+    stepwise::discard(&context, request).await;
+    ReadShareGroupStateResponse::default().with_results(results)
 }
 
 fn result(index: i32, kept: Result<KeptState, ErrorCode>) -> PartitionResult {

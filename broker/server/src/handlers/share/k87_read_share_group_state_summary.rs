@@ -14,6 +14,7 @@ use thalweg_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGro
 use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
+use crate::handlers::stepwise;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
@@ -26,17 +27,20 @@ pub(crate) async fn handle(
     context: Context,
     request: ReadShareGroupStateSummaryRequest,
 ) -> ReadShareGroupStateSummaryResponse {
+    let group = state::admit(&context, &request.group_id);
     // An empty group id gets an empty response.
     let topics = request.topics.iter().filter(|_| !request.group_id.is_empty());
     let results = topics.map(async |topic| {
         let partitions = topic.partitions.iter().map(async |partition| {
             let of = (topic.topic_id, partition.partition);
-            let kept = state::summary(&context, &request.group_id, of).await;
+            let kept = state::summary(&context, &group, of).await;
             result(partition.partition, kept)
         });
         ReadStateSummaryResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
-    ReadShareGroupStateSummaryResponse::default().with_results(join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await)
+    let results = join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await;
+    stepwise::discard(&context, request).await;
+    ReadShareGroupStateSummaryResponse::default().with_results(results)
 }
 
 fn result(index: i32, kept: Result<Option<(KeptState, i32)>, ErrorCode>) -> PartitionResult {

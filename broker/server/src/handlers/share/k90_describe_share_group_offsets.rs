@@ -6,23 +6,25 @@
 //! - v1 the lag (KIP-1226): the records between the start offset and the high watermark whose delivery is incomplete,
 //!   or -1 if unknown
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use thalweg_cluster::question::share::Kept;
-use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use thalweg_protocol::messages::describe_share_group_offsets_request::{
+    DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
+};
 use thalweg_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
     DescribeShareGroupOffsetsResponseTopic,
 };
 use thalweg_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_at_most;
+use uuid::Uuid;
 
 use crate::clients::share_sessions::TopicIndex;
 use crate::coordination::share_queries;
+use crate::handlers::stepwise::{self, Pace};
 use crate::handlers::{share, topics};
 use crate::refused::Refused;
 use crate::request::Context;
@@ -31,6 +33,9 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 /// The start offset of an uninitialized share-partition.
 const UNKNOWN: i64 = -1;
+
+/// The memory of one partition: its struct, and its encoded form.
+const PARTITION_BYTES: usize = size_of::<DescribeShareGroupOffsetsResponsePartition>() + 32;
 
 /// The response fields for one partition.
 #[derive(Clone, Copy)]
@@ -48,19 +53,33 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
-    let groups = request.groups.into_iter().map(|group| describe(&context, group));
-    DescribeShareGroupOffsetsResponse::default().with_groups(join_at_most(NESTED_JOINS_AT_ONCE_MAX, groups).await)
+    // One group at a time, because each reads all its state.
+    let mut groups = Vec::with_capacity(request.groups.len());
+    let mut pace = Pace::default();
+    for group in request.groups {
+        pace.advance().await;
+        let described = DescribeShareGroupOffsetsResponseGroup::default().with_group_id(group.group_id.clone());
+        groups.push(match describe(&context, group).await {
+            Ok(topics) => described.with_topics(topics),
+            Err(code) => {
+                described.with_error_code(code.code()).with_error_message(Some(StrBytes::from_static_str(code.name())))
+            }
+        });
+    }
+    DescribeShareGroupOffsetsResponse::default().with_groups(groups)
 }
 
 async fn describe(
     context: &Context,
     group: DescribeShareGroupOffsetsRequestGroup,
-) -> DescribeShareGroupOffsetsResponseGroup {
-    let described = DescribeShareGroupOffsetsResponseGroup::default().with_group_id(group.group_id.clone());
-    match read(context, &group.group_id.0).await {
-        Ok(starts) => described.with_topics(told(context, &group, &starts)),
-        Err(code) => {
-            described.with_error_code(code.code()).with_error_message(Some(StrBytes::from_static_str(code.name())))
+) -> Result<Vec<DescribeShareGroupOffsetsResponseTopic>, ErrorCode> {
+    match (read(context, &group.group_id.0).await, group.topics) {
+        (Ok(starts), Some(asked)) => Ok(describe_named(context, asked, &starts).await),
+        (Ok(starts), None) => describe_all(context, &starts).await,
+        (Err(code), None) => Err(code),
+        (Err(code), Some(asked)) => {
+            stepwise::map(asked, drop).await;
+            Err(code)
         }
     }
 }
@@ -68,6 +87,7 @@ async fn describe(
 async fn read(context: &Context, group: &StrBytes) -> Result<Starts, ErrorCode> {
     share::check_enabled(&context.core)?;
     context.check_group(Operation::Describe, group)?;
+    context.allowance().check()?;
     let states = context.core.share_states(group).await?;
     context.core.check_share_coordinators()?;
     let ends =
@@ -81,54 +101,77 @@ async fn read(context: &Context, group: &StrBytes) -> Result<Starts, ErrorCode> 
         });
         (of, Start { offset: kept.start_offset, leader_epoch, lag })
     };
-    Ok(states.into_iter().map(start).collect())
+
+    let mut starts = Starts::new();
+    let mut pace = Pace::default();
+    for state in states {
+        pace.advance().await;
+        let (of, start) = start(state);
+        starts.insert(of, start);
+    }
+    Ok(starts)
 }
 
-fn told(
+/// Omits deleted topics, and those that the client may not describe.
+async fn describe_all(
     context: &Context,
-    group: &DescribeShareGroupOffsetsRequestGroup,
+    starts: &Starts,
+) -> Result<Vec<DescribeShareGroupOffsetsResponseTopic>, ErrorCode> {
+    let image = context.core.image();
+    let mut ids: Vec<Uuid> = starts.keys().map(|(topic, _)| *topic).collect();
+    ids.dedup();
+
+    let mut described = Vec::new();
+    let mut pace = Pace::default();
+    for topic in ids.into_iter().filter_map(|id| image.topic_by_id(id)) {
+        pace.advance().await;
+        if !context.is_allowed(Operation::Describe, ResourceType::Topic, &topic.name) {
+            continue;
+        }
+        // A topic's entry takes as much as two partitions.
+        context.allowance().pay(2 * topic.name.len() + PARTITION_BYTES * (2 + topic.partitions.len()))?;
+        let indexes = (0..).take(topic.partitions.len());
+        let partitions = stepwise::map(indexes, |index| describe_partition(starts, (topic.id, index))).await;
+        let of_topic = DescribeShareGroupOffsetsResponseTopic::default().with_topic_name(topics::wire(&topic.name));
+        described.push(of_topic.with_topic_id(topic.id).with_partitions(partitions));
+    }
+    Ok(described)
+}
+
+async fn describe_named(
+    context: &Context,
+    asked: Vec<DescribeShareGroupOffsetsRequestTopic>,
     starts: &Starts,
 ) -> Vec<DescribeShareGroupOffsetsResponseTopic> {
     let image = context.core.image();
-    let partition = |topic: uuid::Uuid, index: i32| {
-        let start = starts.get(&(topic, index)).copied().unwrap_or(NOT_BEGUN);
-        DescribeShareGroupOffsetsResponsePartition::default()
-            .with_partition_index(index)
-            .with_start_offset(start.offset)
-            .with_leader_epoch(start.leader_epoch)
-            .with_lag(start.lag)
-    };
-    let Some(asked) = &group.topics else {
-        let all: BTreeSet<uuid::Uuid> = starts.keys().map(|(topic, _)| *topic).collect();
-        // Deleted topics are omitted.
-        let seen = |name: &str| context.is_allowed(Operation::Describe, ResourceType::Topic, name);
-        let topics = all.into_iter().filter_map(|id| image.topic_by_id(id)).filter(|topic| seen(&topic.name));
-        let topic = topics.map(|topic| {
-            let indexes = (0..).take(topic.partitions.len());
-            DescribeShareGroupOffsetsResponseTopic::default()
-                .with_topic_name(topics::wire(&topic.name))
-                .with_topic_id(topic.id)
-                .with_partitions(indexes.map(|index| partition(topic.id, index)).collect())
-        });
-        return topic.collect();
-    };
-    let topic = asked.iter().map(|topic| {
-        let described = DescribeShareGroupOffsetsResponseTopic::default().with_topic_name(topic.topic_name.clone());
-        let checked = context.check_topic(Operation::Describe, &topic.topic_name);
-        let Some(found) = image.topic(topic.topic_name.0.as_str()).filter(|_| checked.is_ok()) else {
+    let mut described = Vec::with_capacity(asked.len());
+    let mut pace = Pace::default();
+    for topic in asked {
+        pace.advance().await;
+        let denial = context.check_topic(Operation::Describe, &topic.topic_name).err();
+        let id = image.topic(topic.topic_name.0.as_str()).filter(|_| denial.is_none()).map(|found| found.id);
+        let message = denial.map(|code| StrBytes::from_string(Refused::from(code).message));
+        let describe = |index| match id {
+            Some(id) => describe_partition(starts, (id, index)),
             // An unknown topic gets offset -1 and no error, as in Kafka.
-            let code = checked.err();
-            let partitions = topic.partitions.iter().map(|index| {
-                DescribeShareGroupOffsetsResponsePartition::default()
-                    .with_partition_index(*index)
-                    .with_start_offset(UNKNOWN)
-                    .with_error_code(code.unwrap_or(ErrorCode::None).code())
-                    .with_error_message(code.map(|code| StrBytes::from_string(Refused::from(code).message)))
-            });
-            return described.with_partitions(partitions.collect());
+            None => DescribeShareGroupOffsetsResponsePartition::default()
+                .with_partition_index(index)
+                .with_start_offset(UNKNOWN)
+                .with_error_code(denial.unwrap_or(ErrorCode::None).code())
+                .with_error_message(message.clone()),
         };
-        let partitions = topic.partitions.iter().map(|index| partition(found.id, *index)).collect();
-        described.with_topic_id(found.id).with_partitions(partitions)
-    });
-    topic.collect()
+        let partitions = stepwise::map(topic.partitions, describe).await;
+        let of_topic = DescribeShareGroupOffsetsResponseTopic::default().with_topic_name(topic.topic_name);
+        described.push(of_topic.with_topic_id(id.unwrap_or_default()).with_partitions(partitions));
+    }
+    described
+}
+
+fn describe_partition(starts: &Starts, (topic, index): TopicIndex) -> DescribeShareGroupOffsetsResponsePartition {
+    let start = starts.get(&(topic, index)).copied().unwrap_or(NOT_BEGUN);
+    DescribeShareGroupOffsetsResponsePartition::default()
+        .with_partition_index(index)
+        .with_start_offset(start.offset)
+        .with_leader_epoch(start.leader_epoch)
+        .with_lag(start.lag)
 }

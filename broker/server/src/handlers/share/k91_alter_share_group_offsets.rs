@@ -3,6 +3,8 @@
 //! Behaviour: sets the start offsets of an empty group and discards the delivery state of those partitions. An unknown
 //! group is created, so that its first member starts at the given offsets.
 
+use std::collections::BTreeSet;
+
 use thalweg_coordinator::share::{Ask, StateKey};
 use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_model::security::acl::Operation;
@@ -16,7 +18,8 @@ use thalweg_reactor::{join_at_most, join_bounded};
 use uuid::Uuid;
 
 use crate::coordination::share_queries;
-use crate::handlers::{coordinators, share, topics};
+use crate::handlers::stepwise::{self, Pace};
+use crate::handlers::{coordinators, groups, share, topics};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
@@ -24,6 +27,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
     let response = AlterShareGroupOffsetsResponse::default();
     if let Err(code) = check_or_new(&context, &request.group_id.0).await {
+        stepwise::discard(&context, request).await;
         let message = StrBytes::from_static_str(code.name());
         return response.with_error_code(code.code()).with_error_message(Some(message));
     }
@@ -38,10 +42,13 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
         (topic, found.as_ref().ok().map(|found| found.id), join_bounded(results).await)
     });
     let mut responses = Vec::with_capacity(request.topics.len());
-    let mut begun = Vec::new();
+    let mut begun = BTreeSet::new();
+    let mut pace = Pace::default();
     for (topic, id, results) in join_at_most(NESTED_JOINS_AT_ONCE_MAX, altered).await {
+        pace.advance().await;
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for (partition, result) in topic.partitions.iter().zip(results) {
+            pace.advance().await;
             let index = partition.partition_index;
             begun.extend(id.filter(|_| result.is_ok()).map(|id| (id, index)));
             let code = result.err().unwrap_or(ErrorCode::None);
@@ -53,7 +60,8 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
         responses.push(answer.with_topic_id(id.unwrap_or_default()).with_partitions(partitions));
     }
     context.core.reload_share_group(&request.group_id.0, None).await;
-    share::note_begun(&context, &request.group_id.0, begun, true).await;
+    share::note_begun(&context, &request.group_id.0, Vec::from_iter(begun), true).await;
+    stepwise::discard(&context, request).await;
     response.with_responses(responses)
 }
 
@@ -71,6 +79,9 @@ pub(crate) async fn check(context: &Context, needed: Operation, group: &StrBytes
     context.check_group(needed, group)?;
     if group.is_empty() {
         return Err(ErrorCode::InvalidGroupId);
+    }
+    if !groups::may_repeat(group, context.memory.size.get().elements) {
+        return Err(ErrorCode::InvalidRequest);
     }
     coordinators::ensure_topic(context, thalweg_coordinator::share::STATE_TOPIC).await?;
     if context.core.share_group_has_members(group).await? { Err(ErrorCode::NonEmptyGroup) } else { Ok(()) }

@@ -2,15 +2,18 @@
 //!
 //! Behaviour: deletes an empty group's state for the given topics. The group starts over if it reads them again.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
-use thalweg_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
+use thalweg_protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, TopicName};
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
+use uuid::Uuid;
 
 use super::k91_alter_share_group_offsets::check;
-use crate::handlers::share;
+use crate::handlers::{share, stepwise};
 use crate::refused::Refused;
 use crate::request::Context;
 
@@ -22,42 +25,50 @@ pub(crate) async fn handle(
 ) -> DeleteShareGroupOffsetsResponse {
     let response = DeleteShareGroupOffsetsResponse::default();
     if let Err(code) = check(&context, Operation::Delete, &request.group_id.0).await {
+        stepwise::discard(&context, request).await;
         let message = StrBytes::from_static_str(code.name());
         return response.with_error_code(code.code()).with_error_message(Some(message));
     }
+    let group = &request.group_id.0;
+    let read = read_by(&context, group).await;
+
+    let mut wanted = BTreeSet::new();
+    let image = context.core.image();
+    let find = |name: &TopicName| {
+        context.check_topic(Operation::Read, name)?;
+        let read = read.as_ref().map_err(|code| *code)?;
+        let id = image.topic(name.0.as_str()).map(|topic| topic.id).filter(|id| read.contains(id));
+        wanted.extend(id);
+        id.ok_or(ErrorCode::UnknownTopicOrPartition)
+    };
+    let found = stepwise::map(request.topics.iter().map(|topic| &topic.topic_name), find).await;
+
     // Topics run concurrently, so that they share a write to the drive.
-    let topics = request.topics.iter().map(async |topic| {
-        if let Err(code) = context.check_topic(Operation::Read, &topic.topic_name) {
-            let answer = DeleteShareGroupOffsetsResponseTopic::default().with_topic_name(topic.topic_name.clone());
-            let message = StrBytes::from_string(Refused::from(code).message);
-            return answer.with_error_code(code.code()).with_error_message(Some(message));
-        }
-        let known = context.core.image().topic(topic.topic_name.0.as_str()).map(|topic| topic.id);
-        let found = read_by(&context, &request.group_id.0, known).await;
-        let result = match found {
-            Ok(id) => share::forget(&context, &request.group_id.0, Some(id)).await,
-            Err(code) => Err(code),
-        };
-        let code = result.err().unwrap_or(ErrorCode::None);
-        let message = result.err().map(|code| StrBytes::from_static_str(words(code)));
-        let answer = DeleteShareGroupOffsetsResponseTopic::default()
-            .with_topic_name(topic.topic_name.clone())
-            .with_topic_id(found.unwrap_or_default());
-        answer.with_error_code(code.code()).with_error_message(message)
+    let deletions = wanted.iter().map(|id| share::forget(&context, group, Some(*id)));
+    let results = join_bounded(deletions).await;
+    let results: BTreeMap<Uuid, Result<(), ErrorCode>> = wanted.into_iter().zip(results).collect();
+
+    let topics = stepwise::map(request.topics.into_iter().zip(found), |(topic, found)| {
+        let failure = found.and_then(|id| results.get(&id).copied().unwrap_or(Ok(()))).err();
+        DeleteShareGroupOffsetsResponseTopic::default()
+            .with_topic_name(topic.topic_name)
+            .with_topic_id(found.unwrap_or_default())
+            .with_error_code(failure.unwrap_or(ErrorCode::None).code())
+            .with_error_message(failure.map(|code| StrBytes::from_string(words(code))))
     });
-    response.with_responses(join_bounded(topics).await)
+    response.with_responses(topics.await)
 }
 
-/// The topic's id, if the group has state for the topic.
-async fn read_by(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<uuid::Uuid, ErrorCode> {
+/// The topics for which the group has state.
+async fn read_by(context: &Context, group: &StrBytes) -> Result<BTreeSet<Uuid>, ErrorCode> {
     let states = context.core.share_states(group).await?;
     context.core.check_share_coordinators()?;
-    topic.filter(|id| states.iter().any(|(name, ..)| name.topic == *id)).ok_or(ErrorCode::UnknownTopicOrPartition)
+    Ok(stepwise::map(states, |(name, ..)| name.topic).await.into_iter().collect())
 }
 
-fn words(code: ErrorCode) -> &'static str {
+fn words(code: ErrorCode) -> String {
     match code {
-        ErrorCode::UnknownTopicOrPartition => "This server does not host this topic-partition.",
-        other => other.name(),
+        ErrorCode::UnknownTopicOrPartition => "This server does not host this topic-partition.".to_owned(),
+        other => Refused::from(other).message,
     }
 }

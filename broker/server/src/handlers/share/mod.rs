@@ -24,19 +24,20 @@ pub(crate) mod k92_delete_share_group_offsets;
 pub mod state;
 
 use std::collections::HashSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use thalweg_coordinator::Now;
 use thalweg_coordinator::group::{Caller, Effect, GroupShard, replies};
 use thalweg_coordinator::share::partition::Acknowledgement;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
+use thalweg_model::limits::{SHARE_BATCHES_MAX, SHARE_SESSION_PARTITIONS_MAX};
 use thalweg_model::metadata::features;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{GroupId as GroupName, TopicName};
 use thalweg_protocol::{PartitionIndex, StrBytes};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{join_all, join_bounded, within};
+use thalweg_reactor::{join_bounded, within, yield_if_due};
 
 use super::{coordinators, groups, topics};
 use crate::clients::ConnectionName;
@@ -65,6 +66,12 @@ pub fn member(context: &Context, group: Option<GroupName>, member: Option<StrByt
     // Copy the ids, so that stored state does not pin the request's frame.
     let own = |text: &StrBytes| StrBytes::from_string(text.to_string());
     Ok(Member { group: own(&group), id: own(&id) })
+}
+
+/// Refuses more partitions than a session can have, and a group's id that is too long to be in the key of each.
+pub fn check_count(member: &Member, partitions: usize) -> Result<(), ErrorCode> {
+    let fits = partitions <= SHARE_SESSION_PARTITIONS_MAX && groups::may_repeat(&member.group, partitions);
+    if fits { Ok(()) } else { Err(ErrorCode::InvalidRequest) }
 }
 
 /// Like [`locate`], and checks that the client may read the topic.
@@ -121,7 +128,9 @@ async fn acknowledge_here(
     if batches.is_empty() {
         return Ok(());
     }
-    if !Acknowledgement::are_valid(&batches, renews) {
+    // The jobs for many partitions can arrive together.
+    yield_if_due().await;
+    if batches.len() > SHARE_BATCHES_MAX || !Acknowledgement::are_valid(&batches, renews) {
         return Err(ErrorCode::InvalidRequest);
     }
     // A share-partition that this leader has not loaded has no acquired records.
@@ -161,7 +170,7 @@ pub async fn release(core: &Core, member: &Member, partitions: Vec<TopicIndex>) 
         let member = member.clone();
         core.on(core.owner(group), move |core| release_here(core, group, member))
     });
-    join_all(released).await;
+    join_bounded(released).await;
 }
 
 async fn release_here(core: Core, group: GroupId, member: Member) {
@@ -195,13 +204,15 @@ pub async fn begin(
     }
     let subscribed = subscribed.into_iter().map(|of| (of, Ask::Begin));
     let added = added.into_iter().map(|of| (of, Ask::BeginAt { start_offset: 0, leader_epoch: 0 }));
+    let deadline = Instant::now() + BEGIN_TIME_MAX;
     let asked = subscribed.chain(added).map(|((topic, partition), ask)| async move {
+        let time_left = deadline.checked_duration_since(Instant::now())?;
         let key = StateKey { group: group.clone(), topic, partition };
-        let result = within(BEGIN_TIME_MAX, context.core.share_state(&key, ask)).await?;
+        let result = within(time_left, context.core.share_state(&key, ask)).await?;
         // A fenced request means that a leader already uses the state.
         matches!(result, Ok(_) | Err(ErrorCode::FencedLeaderEpoch)).then_some((topic, partition))
     });
-    let begun: Vec<TopicIndex> = join_all(asked).await.into_iter().flatten().collect();
+    let begun: Vec<TopicIndex> = join_bounded(asked).await.into_iter().flatten().collect();
     for partition in &begun {
         pending.remove(partition);
     }

@@ -1,14 +1,17 @@
 //! Code shared by the share coordinator's APIs. Only brokers call them, and the leader of the `__share_group_state`
 //! partition serves them.
 
+use thalweg_coordinator::own;
 use thalweg_coordinator::share::partition::{KeptState, StateBatch};
 use thalweg_coordinator::share::{Ask, StateKey};
+use thalweg_model::limits::SHARE_BATCHES_MAX;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{PartitionIndex, StrBytes};
 
 use crate::clients::share_sessions::TopicIndex;
 use crate::coordination::share_queries;
+use crate::handlers::groups;
 use crate::request::Context;
 
 /// The start offset of an uninitialized share-partition.
@@ -17,14 +20,26 @@ const UNKNOWN: i64 = -1;
 /// Available, acknowledged, archiving, archived.
 const KEPT_STATES: [i8; 4] = [0, 2, 3, 4];
 
+/// The group of a request, or the error for all its partitions.
+pub type Admitted = Result<StrBytes, ErrorCode>;
+
+/// Authorizes a request once for all its partitions.
+pub fn admit(context: &Context, group: &str) -> Admitted {
+    context.check_cluster(Operation::ClusterAction)?;
+    if !groups::may_repeat(group, context.memory.size.get().elements) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    // Copy the group id, so that stored state does not pin the request's frame.
+    Ok(own(group))
+}
+
 /// Reads or changes a share-partition's state. A read returns the state.
 pub async fn ask(
     context: &Context,
-    group: &StrBytes,
+    group: &Admitted,
     of: TopicIndex,
     ask: Ask,
 ) -> Result<Option<KeptState>, ErrorCode> {
-    context.check_cluster(Operation::ClusterAction)?;
     let key = key(group, of)?;
     if !is_sound(&ask) {
         return Err(ErrorCode::InvalidRequest);
@@ -55,7 +70,9 @@ fn is_sound(ask: &Ask) -> bool {
                 next = batch.last.saturating_add(1);
                 sound && batch.delivery_count >= 0 && KEPT_STATES.contains(&batch.state)
             };
-            change.start_offset >= UNKNOWN && change.batches.iter().all(follows)
+            change.start_offset >= UNKNOWN
+                && change.batches.len() <= SHARE_BATCHES_MAX
+                && change.batches.iter().all(follows)
         }
         Ask::BeginAt { start_offset, .. } => *start_offset >= 0,
         Ask::Read { .. } | Ask::Begin | Ask::Delete => true,
@@ -65,24 +82,20 @@ fn is_sound(ask: &Ask) -> bool {
 /// A share-partition's stored state, and the epoch of the leader that wrote it.
 pub async fn summary(
     context: &Context,
-    group: &StrBytes,
+    group: &Admitted,
     of: TopicIndex,
 ) -> Result<Option<(KeptState, i32)>, ErrorCode> {
-    context.check_cluster(Operation::ClusterAction)?;
     let key = key(group, of)?;
     check(context, of)?;
     share_queries::state_here(&context.core, key).await
 }
 
-fn key(group: &StrBytes, (topic, partition): TopicIndex) -> Result<StateKey, ErrorCode> {
-    if group.is_empty() {
-        return Err(ErrorCode::InvalidGroupId);
-    }
+fn key(group: &Admitted, (topic, partition): TopicIndex) -> Result<StateKey, ErrorCode> {
+    let group = group.clone()?;
     if partition < 0 {
         return Err(ErrorCode::InvalidRequest);
     }
-    // Copy the group id, so that stored state does not pin the request's frame.
-    Ok(StateKey { group: StrBytes::from_string(group.to_string()), topic, partition })
+    Ok(StateKey { group, topic, partition })
 }
 
 fn check(context: &Context, (topic, partition): TopicIndex) -> Result<(), ErrorCode> {

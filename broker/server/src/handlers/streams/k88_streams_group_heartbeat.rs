@@ -15,9 +15,9 @@ use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::streams_group_heartbeat_request::Topology;
 use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
-use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_protocol::{Quoted, StrBytes, VersionRange};
 
-use crate::handlers::{groups, streams};
+use crate::handlers::{groups, stepwise, streams};
 use crate::refused::Refused;
 use crate::request::Context;
 
@@ -25,6 +25,10 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: StreamsGroupHeartbeatRequest) -> StreamsGroupHeartbeatResponse {
     let failed = |code: ErrorCode| StreamsGroupHeartbeatResponse::default().with_error_code(code.code());
+    let request = match groups::admit(&context, request).await {
+        Ok(request) => request,
+        Err(code) => return failed(code),
+    };
     if let Err(code) = streams::check_enabled(&context.core) {
         return failed(code);
     }
@@ -32,11 +36,14 @@ pub(crate) async fn handle(context: Context, request: StreamsGroupHeartbeatReque
     if let Err(code) = context.check_group(Operation::Read, &group) {
         return failed(code);
     }
-    if let Some(Err(refused)) = request.topology.as_ref().map(check_names) {
+    let checking = stepwise::apart(&context, move || (request.topology.as_ref().map(check_names), request));
+    let (checked, request) = checking.await;
+    if let Some(Err(refused)) = checked {
         return failed(refused.code).with_error_message(Some(StrBytes::from_string(refused.message)));
     }
     let topics = request.topology.iter().flat_map(names);
-    if let Err(code) = groups::check_seen(&context, topics) {
+    let seen = groups::check_seen(&context, topics).await;
+    if let Err(code) = seen {
         return failed(code);
     }
     let asked =
@@ -66,14 +73,14 @@ fn check_names(topology: &Topology) -> Result<(), Refused> {
     let refused = |message| Err(Refused::new(ErrorCode::StreamsInvalidTopology, message));
     let prohibited: Vec<&str> = names.iter().copied().filter(|name| is_internal(name)).collect();
     if !prohibited.is_empty() {
-        let names = prohibited.join(",");
+        let names = Quoted(prohibited.join(","));
         return refused(format!("Use of Kafka internal topics {names} in a Kafka Streams topology is prohibited."));
     }
     let invalid: Vec<&str> = names.into_iter().filter(|name| check_topic_name(name).is_err()).collect();
     if invalid.is_empty() {
         return Ok(());
     }
-    refused(format!("Topic names {} are not valid topic names.", invalid.join(",")))
+    refused(format!("Topic names {} are not valid topic names.", Quoted(invalid.join(","))))
 }
 
 /// Maximum number of failures listed in a response. Further failures are only counted.
@@ -82,9 +89,9 @@ const FAILURES_TOLD_MAX: usize = 3;
 /// Creates the missing topics and returns the response. The next heartbeat sees the topics.
 async fn with_topics(context: &Context, beat: StreamsBeat) -> StreamsGroupHeartbeatResponse {
     let StreamsBeat { mut response, missing } = beat;
-    let denied = may_not_create(context, &missing);
+    let denied = may_not_create(context, &missing).await;
     if !denied.is_empty() {
-        tell_missing(&mut response, &format!("Unauthorized to CREATE on topics {}.", denied.join(", ")));
+        tell_missing(&mut response, &format!("Unauthorized to CREATE on topics {}.", Quoted(denied.join(", "))));
         return response;
     }
     let failures = streams::create_topics(context, missing).await;
@@ -101,12 +108,12 @@ async fn with_topics(context: &Context, beat: StreamsBeat) -> StreamsGroupHeartb
 }
 
 /// The topics that the client may not create. One such topic prevents the creation of all.
-fn may_not_create(context: &Context, missing: &[MissingTopic]) -> Vec<String> {
+async fn may_not_create(context: &Context, missing: &[MissingTopic]) -> Vec<String> {
     if missing.is_empty() || context.is_allowed_to_cluster(Operation::Create) {
         return Vec::new();
     }
-    let denied = missing.iter().filter(|topic| context.check_topic(Operation::Create, &topic.name).is_err());
-    denied.map(|topic| topic.name.to_string()).collect()
+    let names = missing.iter().map(|topic| topic.name.to_string()).collect();
+    stepwise::filter(names, |name: &String| context.check_topic(Operation::Create, name).is_err()).await
 }
 
 /// Appends a reason to the MISSING_INTERNAL_TOPICS status.

@@ -3,7 +3,6 @@
 //! Version notes:
 //! - v1 the assignor (KIP-1357) and the topology description (KIP-1331)
 
-use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::streams_group_describe_response::DescribedGroup;
@@ -11,7 +10,7 @@ use thalweg_protocol::messages::{GroupId, StreamsGroupDescribeRequest, StreamsGr
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
-use crate::cores::Core;
+use crate::handlers::stepwise::Pace;
 use crate::handlers::{groups, streams};
 use crate::request::Context;
 
@@ -19,9 +18,11 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: StreamsGroupDescribeRequest) -> StreamsGroupDescribeResponse {
     let described = |id| describe(&context, id, request.include_topology_description);
-    let described = groups::once(request.group_ids, |id| &id.0).into_iter().map(described);
+    let described = groups::once(&context, request.group_ids).await.into_iter().map(described);
     let mut described = join_bounded(described).await;
+    let mut pace = Pace::default();
     for group in described.iter_mut().filter(|group| group.error_code == 0) {
+        pace.advance().await;
         let asked = request.include_authorized_operations;
         group.authorized_operations = groups::operations(&context, asked, &group.group_id);
         let parts = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
@@ -30,7 +31,8 @@ pub(crate) async fn handle(context: Context, request: StreamsGroupDescribeReques
             let named = part.source_topics.iter().chain(&part.repartition_sink_topics);
             named.chain(internal.map(|topic| &topic.name)).map(|name| name.as_str())
         });
-        if let Err(code) = groups::check_seen(&context, topics) {
+        let seen = groups::check_seen(&context, topics).await;
+        if let Err(code) = seen {
             let message = "The described group uses topics that the client is not authorized to describe.";
             let hidden = DescribedGroup::default().with_group_id(group.group_id.clone()).with_topology(None);
             *group = hidden.with_error_code(code.code()).with_error_message(Some(StrBytes::from_static_str(message)));
@@ -48,14 +50,9 @@ async fn describe(context: &Context, id: GroupId, with_description: bool) -> Des
     // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
-    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
-        let hosted = core.shard::<GroupShard>(shard).await?;
-        let described = hosted.shard.borrow().describe_streams(&wanted, with_description);
-        Ok::<_, ErrorCode>(described)
+    // Of this API's types, only a whole response tells its encoded size.
+    let described = groups::describe(context, shard, move |shard| {
+        StreamsGroupDescribeResponse::default().with_groups(vec![shard.describe_streams(&wanted, with_description)])
     });
-    match asked.await {
-        Ok(Ok(described)) => described,
-        Ok(Err(code)) => failed(code),
-        Err(_) => failed(ErrorCode::NotCoordinator),
-    }
+    described.await.and_then(|mut only| only.groups.pop().ok_or(ErrorCode::UnknownServerError)).unwrap_or_else(failed)
 }

@@ -24,6 +24,10 @@ pub(crate) async fn handle(
     if let Err(code) = streams::check_enabled(&context.core) {
         return failed(code);
     }
+    // The application runs on after this error, as with any description that is too large.
+    let Ok(request) = groups::admit(&context, request).await else {
+        return failed(ErrorCode::StreamsTopologyDescriptionUpdateFailed);
+    };
     let group = request.group_id.0.clone();
     let told = groups::ask(&context, Operation::Read, &group, move |shard, caller, now| {
         shard.streams_description(request, caller, now)

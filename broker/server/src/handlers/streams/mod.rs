@@ -14,6 +14,7 @@ use thalweg_model::config::alter;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::features;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_reactor::yield_if_due;
 
 use super::topics::implicit;
 use crate::cores::Core;
@@ -33,6 +34,7 @@ pub async fn create_topics(context: &Context, missing: Vec<MissingTopic>) -> Vec
     let mut room = PARTITIONS_PER_REQUEST_MAX;
     let mut placer = Placer::new(core, &core.image());
     for topic in missing {
+        yield_if_due().await;
         match prepare(core, &topic, &mut room, &mut placer) {
             Ok(topic) => new.push(topic),
             Err(refused) if refused.code == ErrorCode::TopicAlreadyExists => {}
@@ -47,6 +49,7 @@ pub async fn create_topics(context: &Context, missing: Vec<MissingTopic>) -> Vec
         }
     }
     for (name, why) in &failures {
+        yield_if_due().await;
         tracing::warn!(topic = name, why, "cannot create an internal topic of a Streams application");
     }
     failures

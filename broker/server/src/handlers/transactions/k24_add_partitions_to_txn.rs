@@ -8,7 +8,7 @@
 //! - v4 is for brokers: several transactions per request, and verify-only mode (KIP-890); additions use transactions V2
 //! - v5 TRANSACTION_ABORTABLE (KIP-890)
 
-use thalweg_coordinator::transaction::{Producer, TopicPartition, TransactionVersion};
+use thalweg_coordinator::transaction::{Producer, TransactionVersion};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::add_partitions_to_txn_request::{
@@ -18,11 +18,12 @@ use thalweg_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
 use thalweg_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, TopicName};
-use thalweg_protocol::{PartitionIndex, ProducerEpoch, ProducerId, VersionRange};
+use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 use thalweg_reactor::join_bounded;
 
 use crate::coordination::transaction_routes;
-use crate::handlers::{topics, transactions};
+use crate::handlers::stepwise::{self, Pace};
+use crate::handlers::{split, topics, transactions};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
@@ -38,6 +39,7 @@ pub(crate) async fn handle(context: Context, request: AddPartitionsToTxnRequest)
         return AddPartitionsToTxnResponse::default().with_results_by_topic_v3_and_below(result.topic_results);
     }
     if let Err(code) = context.check_cluster(Operation::ClusterAction) {
+        stepwise::discard(&context, request).await;
         return AddPartitionsToTxnResponse::default().with_error_code(code.code());
     }
     let results = request.transactions.into_iter().map(|transaction| one(&context, transaction));
@@ -45,22 +47,25 @@ pub(crate) async fn handle(context: Context, request: AddPartitionsToTxnRequest)
 }
 
 async fn one(context: &Context, transaction: AddPartitionsToTxnTransaction) -> AddPartitionsToTxnResult {
-    let codes = match check(context, &transaction) {
+    let codes = match check(context, &transaction).await {
         Ok(()) => ask(context, &transaction).await,
         Err(codes) => codes,
     };
+
     let mut codes = codes.into_iter();
-    let topics = transaction.topics.into_iter().map(|topic| {
-        let results = topic.partitions.iter().map(|index| {
+    let mut topics = Vec::with_capacity(transaction.topics.len());
+    let mut pace = Pace::default();
+    for topic in transaction.topics {
+        pace.advance().await;
+        let result = |index| {
             let code = codes.next().unwrap_or(ErrorCode::UnknownServerError);
             AddPartitionsToTxnPartitionResult::default()
-                .with_partition_index(*index)
+                .with_partition_index(index)
                 .with_partition_error_code(code.code())
-        });
-        let results = results.collect();
-        AddPartitionsToTxnTopicResult::default().with_name(topic.name).with_results_by_partition(results)
-    });
-    let topics = topics.collect();
+        };
+        let results = stepwise::map(topic.partitions, result).await;
+        topics.push(AddPartitionsToTxnTopicResult::default().with_name(topic.name).with_results_by_partition(results));
+    }
     AddPartitionsToTxnResult::default().with_transactional_id(transaction.transactional_id).with_topic_results(topics)
 }
 
@@ -71,35 +76,44 @@ fn partitions(topics: &[AddPartitionsToTxnTopic]) -> impl Iterator<Item = (&Topi
 
 /// Fails with a code for every partition if any is unknown or unauthorized. From v4 on, the sender is a broker that has
 /// already authorized the client.
-fn check(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> Result<(), Vec<ErrorCode>> {
+async fn check(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> Result<(), Vec<ErrorCode>> {
     let topics = &transaction.topics;
     let needed = (context.version < 4).then_some(Operation::Write);
     if needed.is_some()
         && let Err(code) = context.check_transactional_id(Operation::Write, &transaction.transactional_id)
     {
-        return Err(vec![code; partitions(topics).count()]);
+        return Err(vec![code; topics.iter().map(|topic| topic.partitions.len()).sum()]);
     }
-    let find = |(topic, index): (&TopicName, i32)| {
+    let find = |topic: &TopicName| {
         // Clients must add groups with AddOffsetsToTxn, which checks the permission on the group.
         if needed.is_some() && crate::handlers::is_broker_owned(&context.core, &topic.0) {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
-        let topic = topics::find(context, needed, false, topic, uuid::Uuid::nil())?;
-        topic.partition(PartitionIndex(index)).map(drop).ok_or(ErrorCode::UnknownTopicOrPartition)
+        topics::find(context, needed, false, topic, uuid::Uuid::nil())
     };
-    let found: Vec<_> = partitions(topics).map(find).collect();
-    if found.iter().all(Result::is_ok) {
-        return Ok(());
+
+    let mut codes = Vec::new();
+    let mut has_failed = false;
+    let mut pace = Pace::default();
+    for topic in topics {
+        pace.advance().await;
+        let found = find(&topic.name);
+        for index in &topic.partitions {
+            pace.advance().await;
+            let failure = split::group_of(&found, *index).err();
+            has_failed |= failure.is_some();
+            codes.push(failure.unwrap_or(ErrorCode::OperationNotAttempted));
+        }
     }
-    Err(found.into_iter().map(|found| found.err().unwrap_or(ErrorCode::OperationNotAttempted)).collect())
+    if has_failed { Err(codes) } else { Ok(()) }
 }
 
 async fn ask(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> Vec<ErrorCode> {
     let producer =
         Producer { id: ProducerId(transaction.producer_id.0), epoch: ProducerEpoch(transaction.producer_epoch) };
     let id = transaction.transactional_id.0.as_str();
-    let wanted: Vec<TopicPartition> =
-        partitions(&transaction.topics).map(|(topic, index)| transaction_routes::partition(topic, index)).collect();
+    let named = partitions(&transaction.topics);
+    let wanted = stepwise::map(named, |(topic, index)| transaction_routes::partition(topic, index)).await;
     if transaction.verify_only {
         return transaction_routes::verify_partitions(&context.core, id, producer, wanted).await;
     }

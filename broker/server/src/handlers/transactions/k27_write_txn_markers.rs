@@ -20,6 +20,7 @@ use thalweg_raft_types::GroupId;
 
 use crate::cores::Core;
 use crate::handlers::split::{Asked, ask_owners};
+use crate::handlers::stepwise;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
@@ -34,6 +35,19 @@ struct Question {
 type Results = IndexMap<TopicName, IndexMap<i32, ErrorCode>>;
 
 pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+    let (asked, request) = stepwise::apart(&context, move || (list_partitions(&request), request)).await;
+    let answers = match check(&context) {
+        Ok(()) => ask_owners(&context, None, &asked, write).await,
+        Err(code) => vec![Err(code); asked.len()],
+    };
+    let responding = stepwise::apart(&context, move || {
+        drop(asked);
+        respond(request, answers)
+    });
+    responding.await
+}
+
+fn list_partitions(request: &WriteTxnMarkersRequest) -> Vec<Asked<Question>> {
     let mut asked = Vec::new();
     for marker in &request.markers {
         let question = Question {
@@ -50,16 +64,19 @@ pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) ->
             asked.extend(topic.partition_indexes.iter().map(asks));
         }
     }
-    let answers = match check(&context) {
-        Ok(()) => ask_owners(&context, None, &asked, write).await,
-        Err(code) => vec![Err(code); asked.len()],
-    };
-    let mut results: IndexMap<ProducerId, Results> =
-        request.markers.iter().map(|marker| (marker.producer_id, Results::new())).collect();
-    for (Asked { topic, partition, question }, answer) in asked.into_iter().zip(answers) {
-        let code = answer.err().unwrap_or(ErrorCode::None);
-        let of_producer = results.entry(ProducerId(question.marker.producer_id)).or_default();
-        of_producer.entry(topic).or_default().insert(partition, code);
+    asked
+}
+
+/// `answers` has the order of [`list_partitions`].
+fn respond(request: WriteTxnMarkersRequest, answers: Vec<Result<(), ErrorCode>>) -> WriteTxnMarkersResponse {
+    let mut codes = answers.into_iter().map(|answer| answer.err().unwrap_or(ErrorCode::None));
+    let mut results: IndexMap<ProducerId, Results> = IndexMap::new();
+    for marker in request.markers {
+        let of_producer = results.entry(marker.producer_id).or_default();
+        for topic in marker.topics.into_iter().filter(|topic| !topic.partition_indexes.is_empty()) {
+            let partitions = topic.partition_indexes.into_iter().zip(codes.by_ref());
+            of_producer.entry(topic.name).or_default().extend(partitions);
+        }
     }
     WriteTxnMarkersResponse::default().with_markers(results.into_iter().map(of_producer).collect())
 }

@@ -3,6 +3,7 @@
 //! Behaviour: commits offsets within a transaction, and responds once they are durable. The offsets become visible when
 //! the transaction commits. The transaction coordinator verifies the partition first, as for Produce. A commit that
 //! may belong to an aborted transaction closes its connection (docs/adr/0074-delayed-batches.md).
+//! A request of more than one [piece](crate::handlers::pieces) is verified and written piece by piece.
 //!
 //! Version notes:
 //! - v2 leader epochs; v3 member, instance and generation are checked (KIP-447)
@@ -13,10 +14,13 @@ use thalweg_coordinator::Guard;
 use thalweg_coordinator::group::wire;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
 use thalweg_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
-use thalweg_protocol::messages::{TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use thalweg_protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::partition::{Beginning, SUPERSEDED};
@@ -25,7 +29,8 @@ use super::verification::{self, Abilities, Named, Patience};
 use crate::coordination::locate;
 use crate::cores::Core;
 use crate::handlers::groups::{self, Refusals, topic_ids};
-use crate::handlers::topics;
+use crate::handlers::pieces::{self, Pieces, of_topic};
+use crate::handlers::{split, topics};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
@@ -41,7 +46,26 @@ const TOPIC_IDS_FROM: i16 = 6;
 /// The group coordinator's records carry no producer sequence numbers.
 const NO_SEQUENCE: i32 = -1;
 
+of_topic!(TxnOffsetCommitRequestTopic, name & topic_id, partitions: TxnOffsetCommitRequestPartition);
+of_topic!(TxnOffsetCommitResponseTopic, name & topic_id, partitions: TxnOffsetCommitResponsePartition);
+
 pub(crate) async fn handle(context: Context, mut request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
+    let checked = check(&context, &request);
+    let mut pieces = Pieces::of_size(groups::piece_size(&request.group_id), std::mem::take(&mut request.topics));
+
+    let mut topics = Vec::new();
+    while let Some(piece) = pieces.next_piece().await {
+        let piece = request.clone().with_topics(piece);
+        let response = match checked {
+            Ok(()) => commit(&context, piece).await,
+            Err(code) => wire::txn_commit_error(&piece, code),
+        };
+        pieces::append(&mut topics, response.topics);
+    }
+    TxnOffsetCommitResponse::default().with_topics(topics)
+}
+
+async fn commit(context: &Context, mut request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
     let image = context.core.image();
     for topic in &mut request.topics {
         if context.version >= TOPIC_IDS_FROM {
@@ -51,15 +75,12 @@ pub(crate) async fn handle(context: Context, mut request: TxnOffsetCommitRequest
         }
     }
     let asked = request.clone();
-    if let Err(code) = check(&context, &request) {
-        return wire::txn_commit_error(&request, code);
-    }
-    let refused = take_refused(&context, &mut request);
+    let refused = take_refused(context, &mut request);
     let stored = if request.topics.is_empty() {
         TxnOffsetCommitResponse::default()
     } else {
         let failed = |code| wire::txn_commit_error(&request, code);
-        store(&context, request.clone()).await.unwrap_or_else(failed)
+        store(context, request.clone()).await.unwrap_or_else(failed)
     };
     let mut response = merge(&asked, stored, &refused);
     if context.version < KNOWS_LOADING_FROM {
@@ -70,28 +91,26 @@ pub(crate) async fn handle(context: Context, mut request: TxnOffsetCommitRequest
 
 fn check(context: &Context, request: &TxnOffsetCommitRequest) -> Result<(), ErrorCode> {
     context.check_transactional_id(Operation::Write, &request.transactional_id)?;
-    context.check_group(Operation::Read, &request.group_id)
+    context.check_group(Operation::Read, &request.group_id)?;
+    let fits = groups::may_repeat(&request.group_id, context.memory.size.get().elements);
+    if fits { Ok(()) } else { Err(ErrorCode::InvalidCommitOffsetSize) }
 }
 
 /// Removes unknown and unauthorized partitions from the request, and returns their errors.
 fn take_refused(context: &Context, request: &mut TxnOffsetCommitRequest) -> Refusals {
     let mut refused = Refusals::new();
-    for topic in &mut request.topics {
+    for (position, topic) in request.topics.iter_mut().enumerate() {
+        let is_unknown_id = topic.name.is_empty() && context.version >= TOPIC_IDS_FROM;
+        let found =
+            if is_unknown_id { Err(ErrorCode::UnknownTopicId) } else { groups::find_committed(context, &topic.name) };
         topic.partitions.retain(|partition| {
-            let code = check_partition(context, &topic.name, partition.partition_index).err();
-            refused.extend(code.map(|code| ((topic.name.clone(), partition.partition_index), code)));
+            let code = split::group_of(&found, partition.partition_index).err();
+            refused.extend(code.map(|code| ((position, partition.partition_index), code)));
             code.is_none()
         });
     }
     request.topics.retain(|topic| !topic.partitions.is_empty());
     refused
-}
-
-fn check_partition(context: &Context, topic: &TopicName, index: i32) -> Result<(), ErrorCode> {
-    if topic.is_empty() && context.version >= TOPIC_IDS_FROM {
-        return Err(ErrorCode::UnknownTopicId);
-    }
-    groups::check_partition(context, topic, index)
 }
 
 async fn store(context: &Context, request: TxnOffsetCommitRequest) -> Result<TxnOffsetCommitResponse, ErrorCode> {
@@ -171,10 +190,10 @@ fn merge(
     refused: &Refusals,
 ) -> TxnOffsetCommitResponse {
     let mut results = stored.topics.into_iter().flat_map(|topic| topic.partitions);
-    let topics = asked.topics.iter().map(|topic| {
+    let topics = asked.topics.iter().enumerate().map(|(position, topic)| {
         let partitions = topic.partitions.iter().map(|partition| {
             let index = partition.partition_index;
-            if let Some(code) = refused.get(&(topic.name.clone(), index)) {
+            if let Some(code) = refused.get(&(position, index)) {
                 let response = TxnOffsetCommitResponsePartition::default().with_partition_index(index);
                 return response.with_error_code(code.code());
             }

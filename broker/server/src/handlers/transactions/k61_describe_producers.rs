@@ -3,53 +3,75 @@
 //! Behaviour: returns the producer state on a partition's leader, including open transactions. Tools use it to find
 //! hanging transactions. A repeated partition is answered once, because each answer can take megabytes.
 
-use std::collections::BTreeSet;
+use std::collections::{HashMap, HashSet};
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::describe_producers_request::TopicRequest;
 use thalweg_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
-use thalweg_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
+use thalweg_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId, TopicName};
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::yield_if_due;
 
 use crate::cores::Core;
+use crate::handlers::pieces::{self, Pieces, of_topic};
 use crate::handlers::split::{Asked, ask_owners};
-use crate::request::{Answer, Context};
+use crate::handlers::stepwise;
+use crate::request::{Allowance, Context};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 /// The wire value for an unknown field.
 const NONE: i64 = -1;
 
-pub(crate) async fn answer(context: &Context, request: DescribeProducersRequest) -> Answer {
-    let _turn = context.core.budgets.producer_lists.take(1).await;
-    context.respond_apart(handle(context, request).await).await
+/// The partitions of an invalid topic that get a message besides their error code.
+const MESSAGES_PER_TOPIC_MAX: usize = 4;
+
+/// The memory of one producer: its struct, and its encoded form.
+const PRODUCER_BYTES: usize = size_of::<ProducerState>() + 40;
+
+of_topic!(TopicRequest, name, partition_indexes: i32);
+of_topic!(TopicResponse, name, partitions: PartitionResponse);
+
+pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) -> DescribeProducersResponse {
+    let mut pieces = Pieces::new(stepwise::apart(&context, move || once(request.topics)).await);
+    let mut topics = Vec::new();
+    while let Some(piece) = pieces.next_piece().await {
+        pieces::append(&mut topics, describe_topics(&context, piece).await);
+    }
+    DescribeProducersResponse::default().with_topics(topics)
 }
 
-async fn handle(context: &Context, mut request: DescribeProducersRequest) -> DescribeProducersResponse {
+fn once(mut topics: Vec<TopicRequest>) -> Vec<TopicRequest> {
+    let mut seen: HashMap<TopicName, HashSet<i32>> = HashMap::new();
+    for topic in &mut topics {
+        let seen = seen.entry(topic.name.clone()).or_default();
+        topic.partition_indexes.retain(|index| seen.insert(*index));
+    }
+    topics
+}
+
+async fn describe_topics(context: &Context, topics: Vec<TopicRequest>) -> Vec<TopicResponse> {
+    let allowance = context.allowance();
     let mut asked = Vec::new();
-    let mut seen = BTreeSet::new();
-    for topic in &mut request.topics {
-        for partition in std::mem::take(&mut topic.partition_indexes) {
-            yield_if_due().await;
-            if seen.insert((topic.name.clone(), partition)) {
-                topic.partition_indexes.push(partition);
-                asked.push(Asked { topic: topic.name.clone(), partition, question: () });
-            }
-        }
+    for topic in &topics {
+        let ask = |index: &i32| Asked { topic: topic.name.clone(), partition: *index, question: allowance.clone() };
+        asked.extend(topic.partition_indexes.iter().map(ask));
     }
 
     let mut answers = ask_owners(context, Some(Operation::Read), &asked, describe).await.into_iter();
-    let topics = request.topics.into_iter().map(|topic| {
+    let topics = topics.into_iter().map(|topic| {
         let invalid = check_topic_name(&topic.name.0).err();
-        let partitions = topic.partition_indexes.iter().zip(answers.by_ref()).map(|(index, answer)| {
+        let message = invalid.map(|why| StrBytes::from_string(format!("Topic name is invalid: {why}")));
+        let results = topic.partition_indexes.iter().zip(answers.by_ref());
+        let partitions = results.enumerate().map(|(position, (index, answer))| {
             let response = PartitionResponse::default().with_partition_index(*index);
-            match (&invalid, answer) {
-                (Some(why), _) => response
+            match (&message, answer) {
+                (Some(message), _) => response
                     .with_error_code(ErrorCode::InvalidTopicException.code())
-                    .with_error_message(Some(StrBytes::from_string(format!("Topic name is invalid: {why}")))),
+                    .with_error_message((position < MESSAGES_PER_TOPIC_MAX).then(|| message.clone())),
                 (None, Ok(producers)) => response.with_active_producers(producers),
                 (None, Err(code)) => response.with_error_code(code.code()),
             }
@@ -57,16 +79,16 @@ async fn handle(context: &Context, mut request: DescribeProducersRequest) -> Des
         let partitions = partitions.collect();
         TopicResponse::default().with_name(topic.name).with_partitions(partitions)
     });
-    let topics = topics.collect();
-    DescribeProducersResponse::default().with_topics(topics)
+    topics.collect()
 }
 
-async fn describe(core: Core, group: GroupId, (): ()) -> Result<Vec<ProducerState>, ErrorCode> {
+async fn describe(core: Core, group: GroupId, allowance: Allowance) -> Result<Vec<ProducerState>, ErrorCode> {
     let partition = core.partition_here(group)?;
     if !partition.borrow().serves() {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     let producers = partition.borrow().log.borrow().producers().clone();
+    allowance.pay(PRODUCER_BYTES * producers.len())?;
 
     let mut described = Vec::with_capacity(producers.len());
     for (id, entry) in producers.iter() {

@@ -17,17 +17,13 @@ pub(crate) mod k66_list_transactions;
 pub mod verification;
 
 use thalweg_cluster::question::transactions::Vouching;
-use thalweg_coordinator::Now;
-use thalweg_coordinator::transaction::{Producer, STATE_TOPIC, TransactionShard, TransactionVersion};
+use thalweg_coordinator::transaction::{Producer, STATE_TOPIC, TransactionVersion};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
-use thalweg_raft_types::GroupId;
-use thalweg_reactor::join_all;
 
 use crate::coordination::locate;
 use crate::coordination::transaction_routes::{add_partitions, partition, verify_partitions};
-use crate::cores::Core;
 use crate::request::Context;
 
 /// Verifies that partitions are in a transaction, or adds them with transactions V2. Runs before the transaction's
@@ -85,33 +81,4 @@ async fn ask_coordinator(
 /// Maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for clients that predate KIP-588.
 pub fn fenced_as_known(code: ErrorCode, known: bool) -> ErrorCode {
     if code == ErrorCode::ProducerFenced && !known { ErrorCode::InvalidProducerEpoch } else { code }
-}
-
-/// Runs `read` on every shard that this node leads.
-pub async fn read_all<R, F>(context: &Context, read: F) -> Result<Vec<R>, ErrorCode>
-where
-    R: Send + 'static,
-    F: Fn(&TransactionShard, Now) -> Result<R, ErrorCode> + Clone + Send + 'static,
-{
-    let parts = locate::all_shards(&context.core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
-        let read = read.clone();
-        context.core.on(owner, move |core| read_here(core, shards, read))
-    });
-    let mut all = Vec::new();
-    for part in join_all(parts).await {
-        all.extend(part.unwrap_or(Err(ErrorCode::NotCoordinator))?);
-    }
-    Ok(all)
-}
-
-async fn read_here<R>(
-    core: Core,
-    shards: Vec<GroupId>,
-    read: impl Fn(&TransactionShard, Now) -> Result<R, ErrorCode>,
-) -> Result<Vec<R>, ErrorCode> {
-    let mut answers = Vec::with_capacity(shards.len());
-    for hosted in core.shards::<TransactionShard>(&shards).await? {
-        answers.push(read(&hosted.shard.borrow(), core.now())?);
-    }
-    Ok(answers)
 }

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use crate::codec::own;
 use crate::group::consumer::member::Partitions;
 use crate::group::consumer::topics::Cluster;
+use crate::group::limits::SUBSCRIPTION_ENTRIES_MAX;
 
 /// The newest known version. Newer versions are read as this one.
 const VERSION_MAX: i16 = 3;
@@ -92,8 +93,11 @@ fn by_id(topics: &[(StrBytes, Vec<i32>)], cluster: &Cluster) -> Partitions {
 
 /// The count is untrusted, so nothing is preallocated.
 fn array<T>(from: &mut &[u8], element: fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
-    let count = from.try_get_i32().ok()?;
-    (0..count.max(0)).map(|_| element(from)).collect()
+    let count = usize::try_from(from.try_get_i32().ok()?).unwrap_or(0);
+    if count > SUBSCRIPTION_ENTRIES_MAX {
+        return None;
+    }
+    (0..count).map(|_| element(from)).collect()
 }
 
 fn topic_partitions(from: &mut &[u8]) -> Option<(StrBytes, Vec<i32>)> {

@@ -8,6 +8,7 @@ pub(super) mod upgrade;
 
 use std::rc::Rc;
 
+use indexmap::IndexSet;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
 use thalweg_protocol::messages::leave_group_response::MemberResponse;
@@ -94,7 +95,7 @@ impl GroupShard {
     ) -> Result<(), ErrorCode> {
         // Share and streams groups have no classic members.
         let group = self.consumer_group(id).map_err(|_| ErrorCode::UnknownMemberId)?;
-        let mut gone: Vec<StrBytes> = Vec::new();
+        let mut gone: IndexSet<StrBytes> = IndexSet::new();
         let mut results = Vec::with_capacity(leaving.len());
         for identity in leaving {
             let found = leaving_member(group, identity);
@@ -105,10 +106,8 @@ impl GroupShard {
                 .with_group_instance_id(identity.group_instance_id.clone())
                 .with_error_code(code);
             results.push(result);
-            if let Ok(member) = found
-                && !gone.contains(&member.id)
-            {
-                gone.push(member.id.clone());
+            if let Ok(member) = found {
+                gone.insert(member.id.clone());
             }
         }
         let response = answer(results);
@@ -116,7 +115,8 @@ impl GroupShard {
             self.cx.reply(caller.token, response);
             return Ok(());
         }
-        self.dismiss_members(id, &gone, Some(caller.token.with(response))).map_err(|refusal| refusal.code)
+        self.dismiss_members(id, &Vec::from_iter(gone), Some(caller.token.with(response)))
+            .map_err(|refusal| refusal.code)
     }
 
     /// Gives the member its rebalance timeout to rejoin.

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::{Quoted, StrBytes, TimestampMs};
 
 use super::embedded::{Subscription, decode_assignment};
 use crate::group::ErrorCode;
@@ -55,7 +55,8 @@ pub(crate) fn upgraded(classic: &Group, terms: &Terms) -> Result<Draft, Refusal>
 
 fn malformed(group: &str) -> Refusal {
     let message = format!(
-        "Cannot upgrade the classic group {group} to consumer group because the embedded consumer protocol is malformed."
+        "Cannot upgrade the classic group {group} to consumer group because the embedded consumer protocol is malformed.",
+        group = Quoted(group)
     );
     Refusal::new(ErrorCode::GroupIdNotFound, message)
 }

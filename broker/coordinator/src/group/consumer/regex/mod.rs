@@ -1,5 +1,5 @@
 //! Subscriptions by regular expression. Kafka accepts RE2/J syntax. The `regex` crate also follows RE2, and `re2`
-//! translates the differences. Both engines match in linear time, so no expression can stall the core.
+//! translates the differences.
 
 pub(super) mod re2;
 pub(super) mod re2_class;
@@ -8,15 +8,13 @@ pub(super) mod resolve;
 use std::collections::BTreeSet;
 
 use regex::{Regex, RegexBuilder};
-use thalweg_protocol::StrBytes;
+use thalweg_model::limits::PATTERN_LENGTH_MAX;
+use thalweg_protocol::{Quoted, StrBytes};
 
 use self::re2::translate;
 use super::refusal::Refusal;
 use crate::codec::own;
 use crate::group::ErrorCode;
-
-/// Longest expression, in bytes.
-const LENGTH_MAX: usize = 4096;
 
 /// Bytes that a compiled expression may take: 1 000 repetitions of a character class fit, nested ones do not.
 const SIZE_MAX_BYTES: usize = 1 << 20;
@@ -42,13 +40,16 @@ impl TopicRegex {
 /// Compiles the pattern to match whole topic names. Fails with INVALID_REGULAR_EXPRESSION.
 pub(crate) fn compile(pattern: &str) -> Result<Regex, Refusal> {
     let refused = |why: &str| {
-        let message = format!("SubscribedTopicRegex `{pattern}` is not a valid regular expression: {why}.");
+        let message = format!(
+            "SubscribedTopicRegex `{pattern}` is not a valid regular expression: {why}.",
+            pattern = Quoted(pattern)
+        );
         Refusal::new(ErrorCode::InvalidRegularExpression, message)
     };
-    if pattern.len() > LENGTH_MAX {
+    if pattern.len() > PATTERN_LENGTH_MAX {
         return Err(Refusal::new(
             ErrorCode::InvalidRegularExpression,
-            format!("SubscribedTopicRegex is longer than {LENGTH_MAX} bytes."),
+            format!("SubscribedTopicRegex is longer than {PATTERN_LENGTH_MAX} bytes."),
         ));
     }
     // Compile the bare pattern first, so a stray `)` cannot close the anchoring group.
@@ -108,7 +109,7 @@ mod tests {
             "(?=a)",
             r"\1",
             "((a{1000}){1000}){1000}",
-            &"a".repeat(LENGTH_MAX + 1),
+            &"a".repeat(PATTERN_LENGTH_MAX + 1),
         ] {
             let refusal = compile(bad).unwrap_err();
             assert_eq!(refusal.code, ErrorCode::InvalidRegularExpression, "{bad}");

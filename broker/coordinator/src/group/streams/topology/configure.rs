@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::StrBytes;
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::partitions::{Counts, Deciding};
 use super::{InternalTopic, Topology};
@@ -169,7 +169,7 @@ const NAMES_SHOWN_MAX: usize = 3;
 
 fn summary<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.collect();
-    let shown = names.iter().take(NAMES_SHOWN_MAX).copied().collect::<Vec<_>>().join(", ");
+    let shown = names.iter().take(NAMES_SHOWN_MAX).map(|name| Quoted(name).to_string()).collect::<Vec<_>>().join(", ");
     match names.len().checked_sub(NAMES_SHOWN_MAX) {
         Some(more) if more > 0 => format!("{shown} and {more} additional topics"),
         _ => shown,

@@ -7,8 +7,8 @@ pub(super) mod partitions;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{TopicName, streams_group_heartbeat_request as wire};
+use thalweg_protocol::{Quoted, StrBytes};
 
 use crate::group::ErrorCode;
 use crate::group::caller::own;
@@ -72,11 +72,14 @@ impl Topology {
         let subtopologies: Vec<Subtopology> = from.subtopologies.iter().map(Subtopology::from).collect();
         let mut seen = BTreeSet::new();
         if let Some(twice) = subtopologies.iter().find(|subtopology| !seen.insert(&subtopology.id)) {
-            return refused(format!("Duplicate key {}", twice.id));
+            return refused(format!("Duplicate key {}", Quoted(twice.id.as_str())));
         }
         for subtopology in &subtopologies {
             if !subtopology.copartition_groups.iter().all(|group| group.is_within(subtopology)) {
-                return refused(format!("A copartition group of subtopology {} is out of bounds.", subtopology.id));
+                return refused(format!(
+                    "A copartition group of subtopology {} is out of bounds.",
+                    Quoted(subtopology.id.as_str())
+                ));
             }
         }
         Ok(Self { epoch: from.epoch, subtopologies, description: None })

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::StrBytes;
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::configure::Failed;
 use super::{CopartitionGroup, Subtopology, Topology};
@@ -172,7 +172,8 @@ impl<'a> Deciding<'a> {
 
     fn tasks_of(&self, subtopology: &Subtopology) -> Result<i32, Failed> {
         let counts = self.counts_of(subtopology.sources())?;
-        let none = || Failed::invalid(format!("No source topics found for subtopology {}", subtopology.id));
+        let none =
+            || Failed::invalid(format!("No source topics found for subtopology {}", Quoted(subtopology.id.as_str())));
         counts.values().copied().max().ok_or_else(none)
     }
 }
