@@ -67,14 +67,10 @@ pub async fn filter<T>(items: Vec<T>, mut is_kept: impl FnMut(&T) -> bool) -> Ve
     kept
 }
 
-/// Runs `work` on a worker if the request or its response is large, and otherwise at once.
+/// Runs `work` on a worker if the request or its response is large, and otherwise at once. Unlike
+/// [`Context::compute`], it waits for no administrative request.
 pub async fn apart<T: Send + 'static>(context: &Context, work: impl FnOnce() -> T + Send + 'static) -> T {
     if context.memory.is_large() { unblock(work).await } else { work() }
-}
-
-/// Frees a part of a request or of a response. A long list takes as long to free as to build.
-pub async fn discard(context: &Context, value: impl Send + 'static) {
-    apart(context, move || drop(value)).await;
 }
 
 /// Runs the work on a client's regular expression on a worker. Even a short expression can take seconds.

@@ -32,7 +32,7 @@ use crate::clients::fetch::look::Outcome;
 use crate::clients::fetch::memory::Held;
 use crate::clients::fetch::partition_set::{Key, Outcomes, PARTITION_BYTES, PartitionSet, Wanted};
 use crate::clients::fetch::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Reader, Viewpoint};
-use crate::handlers::stepwise::{self, Pace};
+use crate::handlers::stepwise::Pace;
 use crate::handlers::topics;
 use crate::request::{Answer, Context, Loan};
 
@@ -61,7 +61,7 @@ async fn decode_and_fetch(context: Context, body: Bytes) -> Answer {
     let forgotten = request.forgotten_topics_data.iter().map(|topic| &topic.topic);
     let mut names = request.topics.iter().map(|topic| &topic.topic).chain(forgotten);
     if names.any(|name| name.len() > TOPIC_NAME_LENGTH_MAX) {
-        stepwise::discard(&context, request).await;
+        context.discard(request).await;
         return response::refuse(&context, ErrorCode::InvalidTopicException);
     }
     fetch(context, request).await
@@ -106,7 +106,7 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     context.memory.lend(held.map(|held| loan(held, &outcomes)));
     let answer = response::lay_out(&context, mode, &partitions, outcomes, limits.read_committed).await;
     if context.memory.is_large() {
-        stepwise::discard(&context, Rc::into_inner(partitions)).await;
+        context.discard(Rc::into_inner(partitions)).await;
     }
     answer
 }

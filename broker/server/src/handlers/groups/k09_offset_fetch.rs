@@ -62,7 +62,7 @@ async fn fetch(
     let topics = fetching.topics;
     let Err(code) = fetched else { return answer.with_topics(topics) };
     if !topics.is_empty() || named.as_ref().is_some_and(Pieces::is_long) {
-        stepwise::discard(context, (named, topics)).await;
+        context.discard((named, topics)).await;
     }
     answer.with_error_code(code.code())
 }

@@ -11,8 +11,8 @@ use thalweg_protocol::messages::leave_group_request::MemberIdentity;
 use thalweg_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use thalweg_reactor::yield_if_due;
 
+use crate::handlers::groups;
 use crate::handlers::pieces::{NAME_BYTES_PER_ITEM, PIECE_SIZE_MAX};
-use crate::handlers::{groups, stepwise};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
@@ -26,7 +26,7 @@ pub(crate) async fn handle(context: Context, mut request: LeaveGroupRequest) -> 
         response.error_code = later.error_code;
         response.members.append(&mut later.members);
     }
-    stepwise::discard(&context, members).await;
+    context.discard(members).await;
     response
 }
 

@@ -15,7 +15,6 @@ use thalweg_reactor::join_all;
 use crate::coordination::locate;
 use crate::cores::Core;
 use crate::handlers::listing::Listing;
-use crate::handlers::stepwise;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
@@ -27,7 +26,7 @@ pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> List
     let failed = |code: ErrorCode| ListGroupsResponse::default().with_error_code(code.code());
     let filters = request.states_filter.iter().chain(&request.types_filter).take(FILTERS_SIZE_MAX_BYTES + 1);
     if filters.map(|entry| 1 + entry.len()).sum::<usize>() > FILTERS_SIZE_MAX_BYTES {
-        stepwise::discard(&context, request).await;
+        context.discard(request).await;
         return failed(ErrorCode::InvalidRequest);
     }
 

@@ -10,8 +10,8 @@ use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePar
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use thalweg_protocol::{PartitionIndex, VersionRange};
 
+use crate::handlers::groups;
 use crate::handlers::pieces::{self, Pieces, of_topic};
-use crate::handlers::{groups, stepwise};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
@@ -31,7 +31,7 @@ pub(crate) async fn handle(context: Context, mut request: OffsetDeleteRequest) -
             OffsetDeleteResponse::default().with_error_code(ErrorCode::InvalidRequest.code())
         };
         if response.error_code != 0 {
-            stepwise::discard(&context, (pieces, topics)).await;
+            context.discard((pieces, topics)).await;
             return response;
         }
         pieces::append(&mut topics, response.topics);

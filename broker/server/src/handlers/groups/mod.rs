@@ -62,7 +62,7 @@ pub async fn admit<R: Send + 'static>(context: &Context, request: R) -> Result<R
     if size.elements <= MEMBER_REQUEST_ELEMENTS_MAX && size.bytes <= MEMBER_REQUEST_SIZE_MAX_BYTES {
         return Ok(request);
     }
-    stepwise::discard(context, request).await;
+    context.discard(request).await;
     Err(ErrorCode::InvalidRequest)
 }
 

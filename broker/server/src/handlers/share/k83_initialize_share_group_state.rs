@@ -10,7 +10,6 @@ use thalweg_protocol::messages::{InitializeShareGroupStateRequest, InitializeSha
 use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
-use crate::handlers::stepwise;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
@@ -37,6 +36,6 @@ pub(crate) async fn handle(
         InitializeStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
     let results = join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await;
-    stepwise::discard(&context, request).await;
+    context.discard(request).await;
     InitializeShareGroupStateResponse::default().with_results(results)
 }

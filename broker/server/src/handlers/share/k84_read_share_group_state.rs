@@ -13,7 +13,6 @@ use thalweg_protocol::messages::{ReadShareGroupStateRequest, ReadShareGroupState
 use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
-use crate::handlers::stepwise;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
@@ -37,7 +36,7 @@ pub(crate) async fn handle(context: Context, request: ReadShareGroupStateRequest
         ReadStateResult::default().with_topic_id(topic.topic_id).with_partitions(join_bounded(partitions).await)
     });
     let results = join_at_most(NESTED_JOINS_AT_ONCE_MAX, results).await;
-    stepwise::discard(&context, request).await;
+    context.discard(request).await;
     ReadShareGroupStateResponse::default().with_results(results)
 }
 

@@ -18,7 +18,7 @@ use thalweg_reactor::{join_at_most, join_bounded};
 use uuid::Uuid;
 
 use crate::coordination::share_queries;
-use crate::handlers::stepwise::{self, Pace};
+use crate::handlers::stepwise::Pace;
 use crate::handlers::{coordinators, groups, share, topics};
 use crate::request::Context;
 
@@ -27,7 +27,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
     let response = AlterShareGroupOffsetsResponse::default();
     if let Err(code) = check_or_new(&context, &request.group_id.0).await {
-        stepwise::discard(&context, request).await;
+        context.discard(request).await;
         let message = StrBytes::from_static_str(code.name());
         return response.with_error_code(code.code()).with_error_message(Some(message));
     }
@@ -61,7 +61,7 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
     }
     context.core.reload_share_group(&request.group_id.0, None).await;
     share::note_begun(&context, &request.group_id.0, Vec::from_iter(begun), true).await;
-    stepwise::discard(&context, request).await;
+    context.discard(request).await;
     response.with_responses(responses)
 }
 

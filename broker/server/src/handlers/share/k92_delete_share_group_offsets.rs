@@ -25,7 +25,7 @@ pub(crate) async fn handle(
 ) -> DeleteShareGroupOffsetsResponse {
     let response = DeleteShareGroupOffsetsResponse::default();
     if let Err(code) = check(&context, Operation::Delete, &request.group_id.0).await {
-        stepwise::discard(&context, request).await;
+        context.discard(request).await;
         let message = StrBytes::from_static_str(code.name());
         return response.with_error_code(code.code()).with_error_message(Some(message));
     }

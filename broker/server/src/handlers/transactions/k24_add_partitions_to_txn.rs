@@ -39,7 +39,7 @@ pub(crate) async fn handle(context: Context, request: AddPartitionsToTxnRequest)
         return AddPartitionsToTxnResponse::default().with_results_by_topic_v3_and_below(result.topic_results);
     }
     if let Err(code) = context.check_cluster(Operation::ClusterAction) {
-        stepwise::discard(&context, request).await;
+        context.discard(request).await;
         return AddPartitionsToTxnResponse::default().with_error_code(code.code());
     }
     let results = request.transactions.into_iter().map(|transaction| one(&context, transaction));
