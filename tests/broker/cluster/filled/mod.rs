@@ -84,6 +84,7 @@ fn options(form: Form) -> Options {
         .property("log.segment.delete.delay.ms", 0)
         .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .property("super.users", "User:ANONYMOUS;User:admin")
+        .property("thalweg.registry.security.listener", "PLAINTEXT")
         .property("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512")
         .property("listener.name.sasl_plaintext.plain.sasl.jaas.config", LOGINS)
         .property("delegation.token.secret.key", "of the cluster")
