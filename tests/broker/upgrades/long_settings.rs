@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
+use bytes::BytesMut;
+use thalweg_protocol::Encodable as _;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use thalweg_protocol::messages::{ApiKey, IncrementalAlterConfigsRequest};
 use thalweg_testkit::{Broker, Cluster, Options, Release, eventually};
 
 use super::{previous_release, upgrade};
 use crate::asker::string;
 use crate::cluster::client::{create_topic, producer, read, send};
 use crate::cluster::metadata::is_cut;
-use crate::wire::Client;
+use crate::wire::{Client, PATIENCE, frame, header};
 
+const VERSION: i16 = 1;
 const TOPICS: [&str; 3] = ["orders", "first", "second"];
 
 fn start(settings: &[&str]) -> Cluster {
@@ -33,7 +36,14 @@ fn set_racks(node: &Broker, topic: &str, racks: Option<&str>) {
         .with_resource_name(string(topic))
         .with_configs(vec![config]);
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-    let altered = Client::connect(node.bootstrap()).ask(1, &request).responses.remove(0);
+
+    // This checkout's client refuses to encode such a string.
+    let mut bytes = BytesMut::from(&*header(ApiKey::IncrementalAlterConfigs, VERSION));
+    request.encode(&mut bytes, VERSION).unwrap();
+    let mut client = Client::connect(node.bootstrap());
+    assert!(client.send(&frame(&bytes)));
+
+    let altered = client.response::<IncrementalAlterConfigsRequest>(VERSION, PATIENCE).unwrap().responses.remove(0);
     assert_eq!(altered.error_code, 0, "{:?}", altered.error_message);
 }
 

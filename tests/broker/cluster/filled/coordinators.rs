@@ -21,6 +21,7 @@ use crate::records::{batch, fetch, name, produce};
 use crate::wire::Client;
 
 const ID_BYTES: usize = 32_767;
+const SHARE_MEMBER_ID_BYTES: usize = 36;
 const OFFSET_METADATA_BYTES: usize = 4096;
 /// A classic member's subscription and its assignment each have this size. With their group they nearly fill a batch.
 const CLASSIC_BYTES: usize = 500_000;
@@ -236,7 +237,7 @@ fn fill_share_and_streams_groups(cluster: &Cluster) {
     topics.push(name(WIDE_TOPIC));
     let share = ShareGroupHeartbeatRequest::default()
         .with_group_id(group('q'))
-        .with_member_id(longest_id('m'))
+        .with_member_id(string(&"m".repeat(SHARE_MEMBER_ID_BYTES)))
         .with_subscribed_topic_names(Some(topics));
     ask(cluster, 1, &share, |response| response.error_code);
 
