@@ -128,6 +128,7 @@ impl Core {
         let round = match chunks {
             // Copies need their batches decompressed, which can take long and wait for memory.
             Some((chunks, until)) => {
+                let _turn = self.budgets.recompressions.take(1).await;
                 let (letters, now) = (letters.clone(), self.wall_clock());
                 unblock(move || letters.round(Some(Copies { chunks: &chunks, until }), size_max_bytes, now)).await
             }

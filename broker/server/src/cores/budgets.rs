@@ -50,7 +50,7 @@ pub(crate) struct Budgets {
     pub(crate) reports: Arc<Semaphore>,
     /// TLS handshakes on worker threads.
     pub(crate) handshakes: Budget,
-    /// Produce requests that worker threads compress.
+    /// Produce requests and dead letters whose batches worker threads decompress or compress.
     pub(crate) recompressions: Budget,
     /// Clients' regular expressions on worker threads.
     pub(crate) patterns: Budget,
