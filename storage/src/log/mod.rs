@@ -245,6 +245,11 @@ impl PartitionLog {
         self.shared.instant()
     }
 
+    /// The monotonic clock as of now, for the order of events.
+    pub fn exact_instant(&self) -> Instant {
+        self.shared.disk.instant()
+    }
+
     pub fn hard_state(&self) -> HardState {
         self.hard_state
     }

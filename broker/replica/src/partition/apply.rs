@@ -16,7 +16,7 @@ impl Partition {
     pub fn role_changed(&mut self, change: &RoleChange) -> bool {
         if change.is_leader() {
             self.replication = Replication::of(self.replicas.len());
-            self.elected_at = Some(self.log.borrow().instant());
+            self.elected_at = Some(self.log.borrow().exact_instant());
         }
         self.verifications.forget();
         self.forget_cached();
