@@ -1,5 +1,7 @@
 //! A compacted topic.
 
+mod decompression;
+
 use thalweg_testkit::{Broker, Options, await_output, operate};
 
 const READ: &str = "consume table -e -f %o:%k=%s,";

@@ -11,7 +11,6 @@ mod archived;
 mod cluster;
 mod compaction;
 mod console;
-mod decompression;
 mod deposed;
 mod expected;
 mod large_requests;

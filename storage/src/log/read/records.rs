@@ -10,6 +10,8 @@ use crate::stride::in_one_step;
 
 /// A task that has held its core for longer begins no further batch in that step.
 const STEP_TIME_MAX: Duration = Duration::from_millis(5);
+/// A lookup scans a batch in one step, so a core takes no batch with more records.
+const RECORDS_MAX: i32 = 32_768;
 
 /// Runs `read` on this core if the batch is light, and otherwise on a worker. It must await nothing but yields.
 pub(in crate::log) async fn with_records<T: Send + 'static>(
@@ -17,7 +19,7 @@ pub(in crate::log) async fn with_records<T: Send + 'static>(
     read: impl AsyncFnOnce(BatchView<'_>) -> Result<T, RecordError> + Send + 'static,
 ) -> Result<T, RecordError> {
     let view = BatchView::first(batch)?;
-    if !view.is_light() {
+    if view.header.records_count > RECORDS_MAX || !view.is_light() {
         let batch = batch.clone();
         return on_worker(move || in_one_step(read(BatchView::first(&batch)?))).await;
     }

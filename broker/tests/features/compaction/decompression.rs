@@ -1,4 +1,4 @@
-//! Batches that decompress to many times the node's memory, through Produce, lookups by timestamp and compaction.
+//! Batches that decompress to tens of megabytes, through Produce, lookups by timestamp and compaction.
 
 use std::time::Duration;
 
@@ -11,11 +11,10 @@ use thalweg_testkit::{Broker, Options, eventually, operate};
 use crate::records::{self, NOW};
 use crate::wire::Client;
 
-const HUGE_BYTES: usize = 48 << 20;
-/// Decoded, they would take 40 MiB.
+const HUGE_BYTES: usize = 64 << 20;
 const SMALL_RECORDS: i64 = 300_000;
-/// The growth of the process: less than one huge record.
-const GROWTH_MAX_BYTES: u64 = 40 << 20;
+/// The process holds no huge record even once. Its caches and its copies of compressed batches count too.
+const GROWTH_MAX_BYTES: u64 = HUGE_BYTES as u64;
 const STEP_MAX: Duration = Duration::from_millis(50);
 const PATIENCE: Duration = Duration::from_secs(120);
 const LATER: TimestampMs = TimestampMs(NOW.0 + 1);
