@@ -8,8 +8,8 @@ use thalweg_service::http::BodyMemory;
 use tokio::sync::Semaphore;
 
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 20;
-/// The text of a form's fields. It fits the largest schema. A page repeats it, escaped to five times its size.
-pub(crate) const FORM_BYTES_MAX: usize = 5 << 20;
+/// A form's fields as HTML. It fits the largest schema of usual text. A page that repeats them is copied several times.
+pub(crate) const FORM_BYTES_MAX: usize = 10 << 20;
 /// The lines or words of a field that holds a list.
 pub(crate) const LIST_ITEMS_MAX: usize = 10_000;
 const RESPONSES_BYTES_MAX: usize = 64 << 20;

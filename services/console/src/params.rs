@@ -43,8 +43,10 @@ impl Params {
         Self(pairs.map(|(name, value)| (name.into_owned(), value.replace("\r\n", "\n"))).collect())
     }
 
-    pub(crate) fn size_bytes(&self) -> usize {
-        self.0.iter().map(|(name, value)| name.len() + value.len()).sum()
+    /// The size of the values in a page, where an escape such as `&#34;` has five bytes.
+    pub(crate) fn html_size_bytes(&self) -> usize {
+        let bytes = self.0.iter().flat_map(|(_, value)| value.bytes());
+        bytes.map(|byte| if matches!(byte, b'"' | b'\'' | b'&' | b'<' | b'>') { 5 } else { 1 }).sum()
     }
 
     /// As it was sent.

@@ -72,7 +72,7 @@ fn a_refused_request_with_a_small_body_keeps_its_connection() {
 #[test]
 fn the_console_refuses_a_form_that_no_page_could_repeat() {
     let listeners = Listeners::start();
-    let form = format!("schema={}", "\"".repeat(6 << 20));
+    let form = format!("schema={}", "\"".repeat(3 << 20));
     let response = post(&listeners.console, "/register-schema", "Connection: close\r\n", form.len(), form.as_bytes());
     assert!(response.starts_with("HTTP/1.1 413"), "{response:.200}");
 }

@@ -126,7 +126,7 @@ async fn prepare(
         (visit.form, visit.file) = (std::mem::take(&mut visit.query), bytes.into());
     } else {
         let form = Params::parse(&bytes);
-        if form.size_bytes() > FORM_BYTES_MAX {
+        if form.html_size_bytes() > FORM_BYTES_MAX {
             return Err(refusal(&BodyError::TooLarge, FORM_BYTES_MAX));
         }
         visit.form = form;
