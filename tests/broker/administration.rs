@@ -81,7 +81,7 @@ fn an_admin_request_is_paid_for_before_it_is_parsed() {
     let mut compare = |keys: usize| {
         let keys = vec!["[]"; keys].join(",");
         let json = format!(r#"{{"compare_password":{{"user":"ann","stored_keys":[{keys}]}}}}"#);
-        let head = [admin::API_KEY.to_be_bytes(), admin::VERSION.to_be_bytes(), [0, 0], [0, 1], [0, 0]].concat();
+        let head = [admin::API_KEY.to_be_bytes(), admin::VERSION.to_be_bytes(), [0, 0], [0, 1]].concat();
         assert!(node.client.send(&frame(&[head.as_slice(), json.as_bytes()].concat())));
 
         let Reply::Answer(answer) = node.client.reply(PATIENCE) else { panic!("no answer") };

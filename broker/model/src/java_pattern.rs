@@ -5,7 +5,7 @@ use thalweg_protocol::java_regex;
 
 /// The size limit of one compiled expression.
 const EXPRESSION_MAX_BYTES: usize = 1 << 20;
-/// The characters that it takes to write a large part of an expression, such as `.{999}\b`.
+/// The characters that it takes to write a large part of an expression, such as `(a|.){99}\b`.
 const LARGE_PART_LENGTH_MIN: usize = 8;
 /// Some milliseconds. Only look-around, back-references and atomic groups backtrack.
 const BACKTRACKING_STEPS_MAX: usize = 100_000;

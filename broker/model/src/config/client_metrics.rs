@@ -230,7 +230,7 @@ mod tests {
         assert!(is_accepted(&patterns(PATTERNS_MAX)));
         assert!(!is_accepted(&patterns(PATTERNS_MAX + 1)));
         assert!(is_accepted(r"client_id=(?!admin-)\w+-.*"));
-        assert!(!is_accepted(&format!("client_id={}", "(?!.{400})".repeat(100))));
+        assert!(!is_accepted(&format!("client_id={}", "(?!(?:ab|.){200})".repeat(100))));
     }
 
     #[test]
