@@ -83,6 +83,28 @@ fn many_offsets_are_committed_fetched_and_deleted() {
 }
 
 #[test]
+fn a_commit_that_its_group_refuses_halfway_fails_for_every_partition() {
+    let (broker, mut client) = start();
+    let mut request = commit_request("t", 0..1, "");
+    request.topics[0].partitions = vec![request.topics[0].partitions[0].clone(); 50_000];
+    let join = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(group())
+        .with_member_id(string("m"))
+        .with_rebalance_timeout_ms(10_000)
+        .with_topic_partitions(Some(Vec::new()))
+        .with_subscribed_topic_names(Some(vec![name("t")]));
+
+    let codes = std::thread::scope(|scope| {
+        let committing = scope.spawn(|| commit(&mut Client::connect(broker.bootstrap()), &request));
+        while !committing.is_finished() && fetch_offsets(&mut client, "t", None).topics.is_empty() {}
+        assert_eq!(client.ask(1, &join).error_code, 0);
+        committing.join().unwrap()
+    });
+    // The commit can also end before the member joins.
+    assert!(codes == [ErrorCode::UnknownMemberId.code()] || codes == [0], "{codes:?}");
+}
+
+#[test]
 fn a_long_text_is_not_repeated_for_each_partition() {
     let (_broker, mut client) = start();
     let long = "!".repeat(30_000);

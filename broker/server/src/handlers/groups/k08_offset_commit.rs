@@ -2,7 +2,8 @@
 //!
 //! Behaviour: responds once the offsets are durable. Unknown partitions and those without READ permission are rejected,
 //! and the other offsets are stored. The cluster's own restore may also commit beside members that read other topics.
-//! A request of more than one [piece](crate::handlers::pieces) is written in several batches.
+//! A request of more than one [piece](crate::handlers::pieces) is written in several batches. If the group refuses one,
+//! no partition succeeds: librdkafka reports a commit as successful, and does not retry it, unless all have failed.
 //!
 //! Version notes:
 //! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
@@ -31,24 +32,48 @@ pub(crate) async fn handle(context: Context, mut request: OffsetCommitRequest) -
     let has_ids = context.version >= TOPIC_IDS_VERSION;
     let fits = groups::may_repeat(&request.group_id, context.memory.size.get().elements);
     let mut pieces = Pieces::of_size(groups::piece_size(&request.group_id), std::mem::take(&mut request.topics));
+    let is_long = pieces.is_long();
 
-    let mut topics = Vec::new();
+    let mut topics: Vec<OffsetCommitResponseTopic> = Vec::new();
+    let mut refusal = (!fits).then_some(ErrorCode::InvalidCommitOffsetSize);
     while let Some(piece) = pieces.next_piece().await {
         request.topics = piece;
         if has_ids {
             topic_ids::name_committed(&context.core.image(), &mut request);
         }
-        let mut response = if fits {
-            commit(&context, &request).await
-        } else {
-            wire::commit_error(&request, ErrorCode::InvalidCommitOffsetSize)
+        let mut response = match refusal {
+            None => commit(&context, &request).await,
+            Some(code) => wire::commit_error(&request, code),
         };
+        if is_long && refusal.is_none() {
+            refusal = refusal_of_group(&response);
+        }
         if has_ids {
             topic_ids::identify_committed(&request, &mut response);
         }
         pieces::append(&mut topics, response.topics);
     }
+
+    if let Some(code) = refusal {
+        let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        partitions.filter(|partition| partition.error_code == 0).for_each(|stored| stored.error_code = code.code());
+    }
     OffsetCommitResponse::default().with_topics(topics)
+}
+
+/// The first error that concerns the group, its member or its coordinator, and not just one partition.
+fn refusal_of_group(response: &OffsetCommitResponse) -> Option<ErrorCode> {
+    const OF_PARTITION: [ErrorCode; 6] = [
+        ErrorCode::None,
+        ErrorCode::UnknownTopicOrPartition,
+        ErrorCode::UnknownTopicId,
+        ErrorCode::TopicAuthorizationFailed,
+        ErrorCode::OffsetMetadataTooLarge,
+        ErrorCode::InvalidCommitOffsetSize,
+    ];
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let mut codes = partitions.filter_map(|partition| ErrorCode::from_code(partition.error_code));
+    codes.find(|code| !OF_PARTITION.contains(code))
 }
 
 async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitResponse {
