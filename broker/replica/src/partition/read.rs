@@ -50,6 +50,12 @@ impl Partition {
         Ok(())
     }
 
+    /// Whether a consumer that names this epoch knows that another replica leads, and asks that one before it gives up
+    /// its position. Otherwise it may take this replica for the leader.
+    pub fn is_known_as_follower(&self, believed: EpochCheck) -> bool {
+        !self.leads() && self.leader().node.is_some() && believed.0 == self.leader().epoch
+    }
+
     /// The diverging epoch to report to a consumer (KIP-595's fetch field, KIP-320's rule). It is the largest epoch up
     /// to `last_fetched`, with its end offset. The logs diverge if that epoch is smaller than `last_fetched` or ends
     /// before `offset`.

@@ -277,6 +277,12 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
     };
     let from = KafkaOffset(wanted.fetch_offset);
     if !partition.serves() {
+        // A deposed leader can lack the records of its successor.
+        let is_ahead = from > partition.log.borrow().next_offset()
+            || partition.divergence(LeaderEpoch(wanted.last_fetched_epoch), from).is_some();
+        if is_ahead && !partition.is_known_as_follower(believed) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         // Check the range first, so that a lagging follower does not report a divergence.
         partition.check_offset(from)?;
     } else if let Some(node) = closer_replica(core, &partition, &order.reader, from) {

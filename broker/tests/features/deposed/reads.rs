@@ -201,6 +201,25 @@ fn a_partitions_leader_without_a_majority_answers_no_read() {
 }
 
 #[test]
+fn a_leader_that_has_stepped_down_moves_no_consumer() {
+    let cluster = start();
+    create_topic(&cluster);
+    let fetch = |node: i32, version: i16, offset: i64| {
+        let request = fetch_request(&KEY, [(0, offset)].into_iter());
+        Client::connect(cluster.get(node).bootstrap()).ask(version, &request).responses[0].partitions[0].error_code
+    };
+    // From version 11 on, a follower answers too.
+    let leader = until(|| (1..=3).find(|node| fetch(*node, 10, 0) == 0));
+    let not_leader = ErrorCode::NotLeaderOrFollower.code();
+
+    let code = resume_alone(&cluster, leader, || {
+        until(|| (fetch(leader, 10, 0) == not_leader).then_some(()));
+        fetch(leader, 12, 5)
+    });
+    assert_eq!(code, not_leader);
+}
+
+#[test]
 fn a_node_without_a_majority_tells_a_share_group_nothing() {
     let cluster = start();
     let topic_id = create_topic(&cluster);
