@@ -21,6 +21,11 @@ impl<'a> RecordRef<'a> {
         batch.timestamp_at(self.timestamp_delta)
     }
 
+    /// The producer's time, even with LogAppendTime.
+    pub const fn producer_timestamp(&self, batch: &BatchHeader) -> TimestampMs {
+        TimestampMs(batch.base_timestamp.0.wrapping_add(self.timestamp_delta))
+    }
+
     /// The keys and values of the headers, up to the first malformed one.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
         let mut headers = Reader::new(self.headers);

@@ -158,6 +158,7 @@ impl Client {
                     host.store.wal().flush();
                     return Ok(Some((appended.base_offset.0, receiver)));
                 }
+                Produced::Retried(..) => unreachable!("the batch has no connection"),
                 Produced::Rejected(rejection) => rejection.code,
             },
             What::End(marker) => {

@@ -55,7 +55,7 @@ fn produce(core: &SimCore, partition: &mut Partition, sequence: i32) -> Result<i
     builder.push(BEGIN, None, Some(b"one"), &[]).unwrap();
     let records = builder.build().unwrap().freeze();
     match partition.produce(core, Sent::new(&records), core.now_dated(BEGIN)) {
-        Produced::Pending(appended, _) => Ok(appended.base_offset.0),
+        Produced::Pending(appended, _) | Produced::Retried(appended, ..) => Ok(appended.base_offset.0),
         Produced::Rejected(rejection) => Err(rejection.code),
     }
 }

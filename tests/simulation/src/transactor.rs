@@ -210,6 +210,7 @@ impl Transactor {
                     let sent = Sent::new(&records);
                     match partition.borrow_mut().produce(core, sent, now) {
                         Produced::Pending(appended, answer) => part.waits = Some((appended.base_offset.0, answer)),
+                        Produced::Retried(..) => unreachable!("the batch has no connection"),
                         // It was fenced meanwhile.
                         Produced::Rejected(refused) if refused.code == ErrorCode::InvalidProducerEpoch => {
                             self.begin(None);

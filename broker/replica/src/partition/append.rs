@@ -13,7 +13,7 @@ use thalweg_storage::log::producers::{Claim, SequenceCheck};
 use thalweg_storage::store::Urgency;
 
 use super::turned_away::REMEMBERED;
-use super::{Ack, Completion, Host, Partition, WrittenAck};
+use super::{Ack, Completion, Host, Partition, Retry, WrittenAck};
 
 /// The wire value of acks=all: the response waits for the commit.
 pub const ACKS_ALL: i16 = -1;
@@ -67,6 +67,8 @@ pub struct Appended {
 pub enum Produced {
     /// The batch was appended. The receiver resolves once its `acks` are satisfied.
     Pending(Appended, oneshot::Receiver<Result<(), ErrorCode>>),
+    /// Like `Pending`, for a duplicate with [`Sent::connected_at`]. Its comparison must succeed too.
+    Retried(Appended, oneshot::Receiver<Result<(), ErrorCode>>, Box<Retry>),
     Rejected(ProduceRejection),
 }
 
@@ -117,7 +119,7 @@ impl Partition {
         }
         let check = self.log.borrow().producers().check(&valid.header, claim);
         if let Some(connected_at) = connected_at
-            && let Err(rejection) = self.check_delay(&valid, check, connected_at)
+            && let Err(rejection) = self.check_delay(&valid.header, check, connected_at)
         {
             return Produced::Rejected(rejection);
         }
@@ -125,7 +127,14 @@ impl Partition {
             SequenceCheck::Accept => {}
             SequenceCheck::Duplicate { base_offset, timestamp } => {
                 let end = base_offset.plus(i64::from(valid.header.last_offset_delta) + 1);
-                return self.duplicate(acks, base_offset, end, timestamp);
+                let (appended, ack) = (self.original(base_offset, timestamp), self.await_acks(acks, end));
+                return match connected_at {
+                    Some(_) => {
+                        let retry = self.retry_of(base_offset..end, records, &valid.header);
+                        Produced::Retried(appended, ack, Box::new(retry))
+                    }
+                    None => Produced::Pending(appended, ack),
+                };
             }
             SequenceCheck::Reject(code) => return reject(code, explain(code)),
         }
@@ -331,13 +340,12 @@ impl Partition {
 
     /// A duplicate batch gets its original result once it is committed. acks=1 also waits for the commit, because the
     /// batch's index is unknown at this point.
-    fn duplicate(&mut self, acks: i16, base_offset: KafkaOffset, end: KafkaOffset, timestamp: TimestampMs) -> Produced {
+    fn original(&self, base_offset: KafkaOffset, timestamp: TimestampMs) -> Appended {
         let log_append_time = match self.rules.timestamp_type {
             TimestampType::LogAppendTime => timestamp,
             TimestampType::CreateTime => TimestampMs::NONE,
         };
-        let appended = Appended { base_offset, log_append_time, log_start_offset: self.log_start_offset() };
-        Produced::Pending(appended, self.await_acks(acks, end))
+        Appended { base_offset, log_append_time, log_start_offset: self.log_start_offset() }
     }
 }
 

@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::{ProduceRejection, ValidBatch};
+use thalweg_protocol::records::{BatchHeader, ProduceRejection};
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_storage::log::producers::{SequenceCheck, Superseded};
 
@@ -12,6 +12,12 @@ use super::Partition;
 
 /// The code for a request whose connection must be closed. A client that still uses it retries on a new one.
 pub const SUPERSEDED: ErrorCode = ErrorCode::NetworkException;
+
+/// librdkafka aborts after this refusal, and takes a new epoch. OUT_OF_ORDER_SEQUENCE_NUMBER would end the producer.
+pub(super) fn reused_sequences() -> ProduceRejection {
+    let why = "the batch has the sequences of other records, such as aborted ones; abort, and take a new epoch";
+    ProduceRejection::new(ErrorCode::UnknownProducerId, why)
+}
 
 impl Partition {
     /// Notes the connection of a transactional batch or offset commit.
@@ -29,38 +35,30 @@ impl Partition {
     }
 
     /// Refuses a batch that may be delayed, or whose sequences a delayed one has taken. `check` is that of its sequences.
+    /// A duplicate passes, and is judged as a [`super::Retry`].
     pub(super) fn check_delay(
         &mut self,
-        batch: &ValidBatch,
+        header: &BatchHeader,
         check: SequenceCheck,
         connected_at: Instant,
     ) -> Result<(), ProduceRejection> {
-        let header = &batch.header;
         self.admit_connection(header.producer_id, header.producer_epoch, connected_at).map_err(|code| {
             ProduceRejection::new(code, "its producer has aborted a transaction, and has moved to another connection")
         })?;
 
-        if self.reuses_sequences(batch, check) {
-            // librdkafka then aborts and takes a new epoch. OUT_OF_ORDER_SEQUENCE_NUMBER would end the producer.
-            let why = "the batch has the sequences of a batch of an aborted transaction; abort, and take a new epoch";
-            return Err(ProduceRejection::new(ErrorCode::UnknownProducerId, why));
+        let is_out_of_order = check == SequenceCheck::Reject(ErrorCode::OutOfOrderSequenceNumber);
+        if is_out_of_order && self.has_aborted(header) && self.has_sequence_of(header) {
+            return Err(reused_sequences());
         }
         Ok(())
     }
 
-    fn reuses_sequences(&self, batch: &ValidBatch, check: SequenceCheck) -> bool {
-        let header = &batch.header;
-        let log = self.log.borrow();
-        let Some(aborts) = log.producers().aborts(header.producer_id, header.producer_epoch) else { return false };
-        match check {
-            // A retry equals its original, apart from the time of the append.
-            SequenceCheck::Duplicate { base_offset, timestamp } => {
-                aborts.crc_at(base_offset).is_some_and(|crc| crc != batch.clone().appended_at(timestamp).header.crc)
-            }
-            SequenceCheck::Reject(ErrorCode::OutOfOrderSequenceNumber) => {
-                log.producers().get(header.producer_id).is_some_and(|entry| entry.has_sequence_of(header))
-            }
-            SequenceCheck::Accept | SequenceCheck::Reject(_) => false,
-        }
+    /// Whether this replica has seen an abort in the batch's epoch.
+    pub(super) fn has_aborted(&self, header: &BatchHeader) -> bool {
+        self.log.borrow().producers().aborts(header.producer_id, header.producer_epoch).is_some()
+    }
+
+    fn has_sequence_of(&self, header: &BatchHeader) -> bool {
+        self.log.borrow().producers().get(header.producer_id).is_some_and(|entry| entry.has_sequence_of(header))
     }
 }

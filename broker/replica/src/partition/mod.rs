@@ -3,7 +3,7 @@
 //! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles),
 //! `caching`, `read` (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start`,
 //! `mirror` (links), `proof` (reads that must be current), `transaction` (markers and verification) and `delayed`
-//! (requests of aborted transactions).
+//! and `retry` (requests of aborted transactions).
 //!
 //! A partition lives on the core that owns its Raft group.
 //! **Invariant:** `log start <= high watermark <= next offset`.
@@ -23,6 +23,7 @@ mod proof;
 mod read;
 pub mod remote;
 pub mod replay;
+mod retry;
 mod roster;
 mod stamp;
 mod transaction;
@@ -45,6 +46,7 @@ pub use host::Host;
 pub(crate) use proof::PendingProofs;
 pub use proof::Proof;
 pub use read::EpochCheck;
+pub use retry::Retry;
 pub use roster::Roster;
 pub use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;

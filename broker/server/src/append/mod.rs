@@ -27,7 +27,7 @@ use thalweg_protocol::records::ProduceRejection;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{before, spawn, yield_if_due, yield_now};
 use thalweg_replica::partition::{
-    ACKS_ALL, ACKS_LEADER, Admitted, Appended, Beginning, Checked, Completion, Produced, Sent,
+    ACKS_ALL, ACKS_LEADER, Admitted, Appended, Beginning, Checked, Completion, Produced, Retry, Sent,
 };
 
 pub(crate) use self::record_errors::RecordErrors;
@@ -179,6 +179,10 @@ fn append_slice(
                 Ok(Produced::Pending(appended, commit)) => {
                     committed(commit, deadline).await.map(|()| appended).map_err(rejection)
                 }
+                Ok(Produced::Retried(appended, commit, retry)) => {
+                    // Boxed, because the usual request would carry this future's bytes.
+                    Box::pin(confirm(&core, commit, retry, deadline)).await.map(|()| appended)
+                }
             };
             outcomes.push(Outcome { slot, result });
         }
@@ -207,6 +211,20 @@ async fn committed(commit: oneshot::Receiver<Result<(), ErrorCode>>, deadline: I
         Some(Err(_)) => Err(ErrorCode::NotLeaderOrFollower),
         None => Err(ErrorCode::RequestTimedOut),
     }
+}
+
+/// Waits for the commit of the batch that a retry repeats, and compares the two.
+async fn confirm(
+    core: &Core,
+    commit: oneshot::Receiver<Result<(), ErrorCode>>,
+    retry: Box<Retry>,
+    deadline: Instant,
+) -> Result<(), ProduceRejection> {
+    committed(commit, deadline).await.map_err(rejection)?;
+    let partition = core.partition_here(retry.group).map_err(rejection)?;
+    let memory = before(deadline, core.budgets.reads.for_search(&partition)).await;
+    let _memory = memory.ok_or_else(|| rejection(ErrorCode::RequestTimedOut))?;
+    retry.compare().await
 }
 
 fn rejection(code: ErrorCode) -> ProduceRejection {

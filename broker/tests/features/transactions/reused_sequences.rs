@@ -2,14 +2,15 @@
 //! request's sequences to the next transaction.
 
 use thalweg_client::text;
-use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use thalweg_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use thalweg_protocol::messages::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, FindCoordinatorRequest, TopicName, TxnOffsetCommitRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, FindCoordinatorRequest, ProduceRequest, TopicName,
+    TxnOffsetCommitRequest,
 };
+use thalweg_protocol::{ErrorCode, TimestampMs};
 use thalweg_testkit::{Broker, Options, await_output, eventually, operate};
 
 use super::{Transactor, outcome};
@@ -67,7 +68,11 @@ fn abort_and_begin(producer: &mut Transactor) {
 
 /// `None` if the broker closes the connection.
 fn send(producer: &Transactor, connection: &mut Client, sequence: i32, value: &str) -> Option<ErrorCode> {
-    match connection.try_ask(PRODUCE, &producer.batch(TOPIC, sequence, NOW, value)) {
+    send_request(connection, &producer.batch(TOPIC, sequence, NOW, value))
+}
+
+fn send_request(connection: &mut Client, request: &ProduceRequest) -> Option<ErrorCode> {
+    match connection.try_ask(PRODUCE, request) {
         Ok(response) => ErrorCode::from_code(response.responses[0].partition_responses[0].error_code),
         Err(reply) => {
             assert!(matches!(reply, Reply::Closed));
@@ -107,6 +112,51 @@ fn a_delayed_batch_that_arrives_first_fails_the_next_transaction() {
         assert_eq!(send(&producer, &mut new, 0, "late"), STORED, "a retry");
         assert_eq!(send(&producer, &mut new, 0, "next"), MUST_ABORT);
     }
+}
+
+#[test]
+fn the_first_abort_of_a_later_epoch_is_noticed() {
+    let (broker, mut earlier) = start("CreateTime");
+    let [mut old, mut new] = [connect(&broker), connect(&broker)];
+    begin(&mut earlier);
+    assert_eq!(send(&earlier, &mut old, 0, "earlier"), STORED);
+    end(&mut earlier, true);
+
+    let mut producer = Transactor::init(&broker, "shop");
+    begin(&mut producer);
+    abort_and_begin(&mut producer);
+    assert_eq!(send(&producer, &mut new, 0, "next"), STORED);
+    assert_eq!(send(&producer, &mut old, 1, "late"), CLOSED);
+}
+
+#[test]
+fn a_restarted_leader_tells_a_retry_from_other_records() {
+    let (mut broker, mut producer) = start("CreateTime");
+    begin(&mut producer);
+    abort_and_begin(&mut producer);
+    assert_eq!(send(&producer, &mut connect(&broker), 0, "late"), STORED);
+
+    broker.stop();
+    broker.restart();
+    let mut connection = connect(&broker);
+    eventually(|| outcome(send(&producer, &mut connection, 0, "late").unwrap().code()));
+    assert_eq!(send(&producer, &mut connection, 0, "next"), MUST_ABORT);
+}
+
+#[test]
+fn a_retry_may_be_recompressed_and_have_another_timestamp_until_an_abort() {
+    let (broker, mut producer) = start("CreateTime");
+    let mut connection = connect(&broker);
+    let later = TimestampMs(NOW.0 + 1);
+    begin(&mut producer);
+    assert_eq!(send(&producer, &mut connection, 0, "first"), STORED);
+    assert_eq!(send_request(&mut connection, &producer.batch(TOPIC, 0, later, "first")), STORED);
+
+    abort_and_begin(&mut producer);
+    assert_eq!(send(&producer, &mut connection, 1, "second"), STORED);
+    operate(broker.bootstrap(), &format!("config set topic {TOPIC} compression.type=gzip"));
+    assert_eq!(send(&producer, &mut connection, 1, "second"), STORED);
+    assert_eq!(send_request(&mut connection, &producer.batch(TOPIC, 1, later, "second")), MUST_ABORT);
 }
 
 #[test]

@@ -4,14 +4,13 @@
 //! Such a request arrives on a connection that its client has given up. librdkafka also gives its sequences to other
 //! records. Every replica notes the aborts, because it may lead when the request arrives. No file has this state.
 
-use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Instant;
 
 use thalweg_protocol::records::{BatchHeader, Marker};
-use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId};
+use thalweg_protocol::{ProducerEpoch, ProducerId};
 
-use super::{BATCHES_RETAINED, ProducerState, ProducerUndo};
+use super::{ProducerState, ProducerUndo};
 use crate::log::transactions::Control;
 
 /// The state of a producer that has aborted a transaction in its current epoch. The times are this node's.
@@ -21,8 +20,6 @@ pub struct Aborts {
     last_at: Instant,
     /// The opening of the newest connection on which the producer has written here after the first abort.
     newest_connection: Option<Instant>,
-    /// The base offset and the CRC of the latest batches.
-    crcs: VecDeque<(KafkaOffset, u32)>,
 }
 
 impl Aborts {
@@ -32,11 +29,6 @@ impl Aborts {
         let moved_away_at = elected_at.filter(|elected_at| self.first_at <= *elected_at);
         let has_successor = Some(connected_at) < self.newest_connection.max(moved_away_at);
         connected_at < self.last_at && has_successor
-    }
-
-    /// The CRC of the batch at this offset, if it is one of the latest after the first abort.
-    pub fn crc_at(&self, base_offset: KafkaOffset) -> Option<u32> {
-        self.crcs.iter().find(|(offset, _)| *offset == base_offset).map(|(_, crc)| *crc)
     }
 }
 
@@ -77,22 +69,19 @@ impl ProducerState {
         undo: &ProducerUndo,
         now: impl FnOnce() -> Instant,
     ) {
-        let keeps_epoch = undo.previous.as_ref().is_none_or(|previous| previous.0.epoch == header.producer_epoch);
-        let is_abort = matches!(control, Some(Control::End { marker: Marker::Abort, .. }));
-        let aborts = match self.aborts(undo.id, header.producer_epoch).cloned() {
-            Some(aborts) if is_abort => Aborts { last_at: now(), ..aborts },
-            None if is_abort && keeps_epoch => {
-                let now = now();
-                Aborts { first_at: now, last_at: now, newest_connection: None, crcs: VecDeque::new() }
-            }
-            Some(mut aborts) if control.is_none() => {
-                if aborts.crcs.len() == BATCHES_RETAINED {
-                    aborts.crcs.pop_front();
-                }
-                aborts.crcs.push_back((header.base_offset, header.crc));
-                aborts
-            }
-            _ => return,
+        if !matches!(control, Some(Control::End { marker: Marker::Abort, .. })) {
+            return;
+        }
+        // The marker has fenced its transaction. Without an open one, the earlier epoch can be an earlier producer's.
+        let previous = undo.previous.as_ref().map(|previous| &previous.0);
+        if previous.is_some_and(|it| it.transaction_first_offset.is_some() && it.epoch != header.producer_epoch) {
+            return;
+        }
+
+        let now = now();
+        let aborts = match self.aborts(undo.id, header.producer_epoch) {
+            Some(aborts) => Aborts { last_at: now, ..aborts.clone() },
+            None => Aborts { first_at: now, last_at: now, newest_connection: None },
         };
         self.set_aborts(undo.id, aborts);
     }
@@ -132,7 +121,7 @@ mod tests {
         ];
         for (case, connected, newest, elected, expected) in cases {
             let newest_connection = newest.map(at);
-            let aborts = Aborts { first_at: at(10), last_at: at(10), newest_connection, crcs: VecDeque::new() };
+            let aborts = Aborts { first_at: at(10), last_at: at(10), newest_connection };
             assert_eq!(aborts.supersedes(at(connected), Some(at(elected))), expected, "{case}");
         }
     }

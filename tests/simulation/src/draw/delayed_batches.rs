@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use bytes::Bytes;
-use futures::channel::oneshot::Receiver;
+use futures::channel::oneshot::{self, Receiver};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchBuilder, Marker};
 use thalweg_protocol::transaction::EndRequest;
@@ -163,6 +163,14 @@ impl Producer<'_> {
                     self.appended.push(batch.clone());
                 }
                 Ok(self.wait_for(answer)?.err().unwrap_or(ErrorCode::None))
+            }
+            Produced::Retried(_, answer, retry) => {
+                if let Err(code) = self.wait_for(answer)? {
+                    return Ok(code);
+                }
+                let (sender, compared) = oneshot::channel();
+                core.spawn(async move { _ = sender.send(retry.compare().await.map_err(|rejection| rejection.code)) });
+                Ok(self.wait_for(compared)?.err().unwrap_or(ErrorCode::None))
             }
         }
     }
