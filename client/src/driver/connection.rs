@@ -9,7 +9,7 @@ use thalweg_protocol::messages::{ApiKey, FetchRequest, ProduceRequest, ProduceRe
 use thalweg_protocol::{FetchView, Request};
 use tokio::sync::{mpsc, oneshot};
 
-use super::pipeline::{self, Call, Line};
+use super::pipeline::{self, Announcement, Call, Line};
 use super::{BoxFuture, Stream};
 use crate::{Connector, Result, Versions, fetch, frame};
 
@@ -95,10 +95,47 @@ impl Connection {
 
     /// The request's wait does not count towards the timeout.
     pub async fn fetch(&self, request: &FetchRequest, version: i16) -> Result<Fetched> {
+        self.fetch_announced(request, version, None).await
+    }
+
+    /// Like [`fetch`](Self::fetch), within a budget of memory. `pay` gets the size of a large response before that is
+    /// read. If it refuses, the response is skipped.
+    pub async fn fetch_paid<Payment, Refusal>(
+        &self,
+        request: &FetchRequest,
+        version: i16,
+        pay: impl Fn(usize) -> Result<Payment, Refusal>,
+    ) -> Result<Result<(Fetched, Payment), Refusal>> {
+        let (announce, announced) = oneshot::channel();
+        let pay_ahead = async {
+            let Announcement { size_bytes, admit } = announced.await.ok()?;
+            let paid = pay(size_bytes);
+            if paid.is_ok() {
+                let _ = admit.send(());
+            }
+            Some(paid)
+        };
+
+        let (fetched, paid) = tokio::join!(self.fetch_announced(request, version, Some(announce)), pay_ahead);
+        if let Some(Err(refusal)) = paid {
+            return Ok(Err(refusal));
+        }
+        let fetched = fetched?;
+        let paid = paid.unwrap_or_else(|| pay(fetched.frame.len()));
+        Ok(paid.map(|payment| (fetched, payment)))
+    }
+
+    async fn fetch_announced(
+        &self,
+        request: &FetchRequest,
+        version: i16,
+        announce: Option<oneshot::Sender<Announcement>>,
+    ) -> Result<Fetched> {
         let (frame, correlation_id) = self.line.encode(request, version)?;
         let (mut call, response) = Call::new(FetchRequest::KEY, frame);
         call.awaited.wait = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0));
         call.awaited.size_max_bytes = fetch::response_size_max_bytes(request.max_bytes);
+        call.awaited.announce = announce;
         let frame = self.exchange(FetchRequest::KEY, (call, response)).await?;
         let fetched = Fetched { frame, version, correlation_id };
         self.line.throttle(fetched.view()?.throttle_time_ms);

@@ -48,14 +48,23 @@ pub(super) struct Awaited {
     /// The time for which the broker may hold the request, in addition to the timeout.
     pub(super) wait: Duration,
     pub(super) size_max_bytes: usize,
+    /// For a caller that decides whether a large response is read.
+    pub(super) announce: Option<oneshot::Sender<Announcement>>,
     reply: oneshot::Sender<Bytes>,
+}
+
+/// A response that has begun to arrive. It is skipped if `admit` is dropped.
+pub(super) struct Announcement {
+    pub(super) size_bytes: usize,
+    pub(super) admit: oneshot::Sender<()>,
 }
 
 impl Call {
     /// Also returns the receiver of the response's frame, without its size prefix.
     pub(super) fn new(api_key: i16, frame: Bytes) -> (Self, oneshot::Receiver<Bytes>) {
         let (reply, response) = oneshot::channel();
-        let awaited = Awaited { api_key, wait: Duration::ZERO, size_max_bytes: RESPONSE_SIZE_MAX_BYTES, reply };
+        let awaited =
+            Awaited { api_key, wait: Duration::ZERO, size_max_bytes: RESPONSE_SIZE_MAX_BYTES, announce: None, reply };
         (Self { frame, awaited }, response)
     }
 }
@@ -224,7 +233,7 @@ impl Reader<'_> {
             let next = self.next_awaited().await.map_err(|error| self.line.broken(ApiKey::Metadata as i16, error))?;
             let Awaited { api_key, wait, size_max_bytes, .. } = *self.oldest.insert(next);
             let frame = self.frame(wait, size_max_bytes).await.map_err(|error| self.line.broken(api_key, error))?;
-            if let Some(awaited) = self.oldest.take() {
+            if let Some((awaited, frame)) = self.oldest.take().zip(frame) {
                 // The call may have been cancelled.
                 let _ = awaited.reply.send(frame);
             }
@@ -243,10 +252,25 @@ impl Reader<'_> {
         }
     }
 
-    async fn frame(&mut self, wait: Duration, size_max_bytes: usize) -> io::Result<Bytes> {
+    /// `None` if its caller has no room for it.
+    async fn frame(&mut self, wait: Duration, size_max_bytes: usize) -> io::Result<Option<Bytes>> {
         let prefix = self.read(PREFIX_BYTES, wait).await?;
         let size = frame::size(prefix.try_into().map_err(|_| frame::not_kafka())?, size_max_bytes)?;
-        self.read(size, Duration::ZERO).await.map(Bytes::from)
+        if size <= READ_BYTES || self.is_admitted(size).await {
+            return Ok(Some(self.read(size, Duration::ZERO).await?.into()));
+        }
+
+        for start in (0..size).step_by(READ_BYTES) {
+            self.read(READ_BYTES.min(size - start), Duration::ZERO).await?;
+        }
+        Ok(None)
+    }
+
+    async fn is_admitted(&mut self, size_bytes: usize) -> bool {
+        let Some(announce) = self.oldest.as_mut().and_then(|oldest| oldest.announce.take()) else { return true };
+        let (admit, admitted) = oneshot::channel();
+        drop(announce.send(Announcement { size_bytes, admit }));
+        admitted.await.is_ok()
     }
 
     /// Arriving bytes and throttle times extend the deadline.

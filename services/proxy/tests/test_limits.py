@@ -3,6 +3,7 @@
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -65,11 +66,12 @@ def test_the_size_of_a_request(node, api, topic):
     assert node.kafka.values(topic) == []
 
 
-def test_extreme_bodies_take_little_memory():
-    def peak_bytes():
-        status = Path(f"/proc/{node.process.pid}/status").read_text()
-        return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) << 10
+def peak_bytes(node):
+    status = Path(f"/proc/{node.process.pid}/status").read_text()
+    return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) << 10
 
+
+def test_extreme_bodies_take_little_memory():
     def post(route, body):
         return node.api.post(route, body, {"Content-Type": media("json")})
 
@@ -79,7 +81,7 @@ def test_extreme_bodies_take_little_memory():
         v3 = f"{node.api.v3}/topics/{topic}/records"
         crowded = b'{"id":"%d","headers":[' + b",".join([b'["",null]'] * 50_000) + b"]}"
         records = [crowded % number for number in range(30)]
-        before = peak_bytes()
+        before = peak_bytes(node)
         for route, body in [
             (f"/topics/{topic}", b'{"records":[%s]}' % re.sub(rb'"id":"\d+",', b"", b",".join(records))),
             (v3, b"".join(records)),
@@ -88,7 +90,7 @@ def test_extreme_bodies_take_little_memory():
             (f"{node.api.v3}/topics", b'{"replicas_assignments":[%s0]}' % (b"0," * 500_000)),
         ]:
             assert refusal(post(route, body)) == 413, route
-        assert peak_bytes() - before < 100 * MIB
+        assert peak_bytes(node) - before < 100 * MIB
 
 
 def test_errors_that_repeat_a_long_text_are_cut(api, topic):
@@ -139,6 +141,17 @@ def test_a_full_budget_does_not_look_like_the_end_of_a_topic():
         with ThreadPoolExecutor(len(instances)) as pool:
             for response in pool.map(lambda instance: instance.poll(timeout=1), instances):
                 assert response.json() if response.ok else refusal(response) == 50301
+
+
+def test_waiting_streams_pay_for_a_large_batch_before_they_read_it():
+    with single("127.0.2.5", {"thalweg.proxy.memory.bytes": 128 * MIB}) as node, ExitStack() as stack:
+        topic = node.api.new_topic(settings={"max.message.bytes": str(20 * MIB)})
+        streams = [stack.enter_context(node.api.events(topic)) for _ in range(30)]
+        before = peak_bytes(node)
+        node.kafka.store(topic, bytes(17 * MIB))
+
+        assert [stream.values(1) for stream in streams] == [[{"@omitted": 17 * MIB}]] * len(streams)
+        assert peak_bytes(node) - before < 256 * MIB
 
 
 def test_an_idle_instance_ends_without_committing_its_last_page():

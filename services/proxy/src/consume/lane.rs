@@ -1,6 +1,6 @@
 //! A reader's fetches from one leader. They run in a task, so a request can end while one waits.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -141,12 +141,17 @@ impl Shared {
         }
 
         let fetched = match means.memory.take(if pace == Pace::Prompt { bytes_max } else { 0 }) {
-            Ok(_reserved) => Ok(connection.fetch(request, FETCH_VERSION).await?),
+            Ok(reserved) => {
+                let reserved = Cell::new(Some(reserved));
+                let pay = |size_bytes| {
+                    drop(reserved.take());
+                    means.memory.take(size_bytes)
+                };
+                connection.fetch_paid(request, FETCH_VERSION, pay).await?
+            }
             Err(refusal) => Err(refusal),
         };
         self.connection.replace(Some(connection));
-        let kept =
-            fetched.and_then(|fetched| Ok(Response { _memory: means.memory.take(fetched.frame().len())?, fetched }));
-        Ok(kept.map_err(NoRoom))
+        Ok(fetched.map(|(fetched, memory)| Response { fetched, _memory: memory }).map_err(NoRoom))
     }
 }
