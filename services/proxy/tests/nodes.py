@@ -108,12 +108,16 @@ def single(host, settings):
         yield node
 
 
-@contextmanager
 def three(network, settings):
-    hosts = [f"{network}.{number}" for number in (1, 2, 3)]
+    return cluster(network, 3, settings)
+
+
+@contextmanager
+def cluster(network, count, settings):
+    hosts = [f"{network}.{number}" for number in range(1, count + 1)]
     shared = {
         "controller.quorum.bootstrap.servers": ",".join(f"{host}:9093" for host in hosts),
-        "default.replication.factor": 3,
+        "default.replication.factor": count,
     }
     with ExitStack() as stack:
         nodes = []
@@ -122,7 +126,7 @@ def three(network, settings):
             nodes.append(stack.enter_context(Node(host, SETTINGS | shared | own | settings)))
         for node in nodes:
             node.await_ready()
-        eventually(lambda: all(len(node.kafka.metadata().brokers) == 3 for node in nodes))
+        eventually(lambda: all(len(node.kafka.metadata().brokers) == count for node in nodes))
         yield nodes
 
 

@@ -7,8 +7,8 @@ from contextlib import contextmanager, suppress
 
 import requests
 
-from api import Instance, column, ok, page_of, place, unique
-from nodes import load_balancer, three
+from api import Instance, column, ok, page_of, place, refusal, unique
+from nodes import cluster, load_balancer, three
 from waiting import eventually
 
 PARTITIONS = 3
@@ -122,6 +122,19 @@ def test_a_change_that_waits_at_a_frozen_node_reaches_the_successor():
         original.tell("subscription", topics=[topic])
 
         assert ok(second.api.get(f"{successor.path}/subscription")) == {"topics": [topic]}
+
+
+def test_one_of_two_nodes_does_not_take_the_other_ones_instance_for_ended():
+    with cluster("127.0.5", 2, {}) as (first, second):
+        instance = Instance(first.api, unique(), "one")
+        ok(instance.create({}))
+
+        first.process.send_signal(signal.SIGSTOP)
+        eventually(lambda: ok(second.api.get("/brokers"))["brokers"] == [2])
+        assert refusal(second.api.get(f"{instance.path}/assignments")) == 50301
+
+        first.process.send_signal(signal.SIGCONT)
+        eventually(lambda: second.api.get(f"{instance.path}/assignments").ok)
 
 
 def test_an_offline_partition_leaves_memory_for_other_topics():

@@ -9,6 +9,7 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use hyper::header::ACCEPT;
+use thalweg_admin::nodes::quorum;
 use thalweg_client::Brokers as _;
 use thalweg_client::driver::{Client, Connection};
 use thalweg_messages::admin::{AdminReply, AdminRequest};
@@ -52,7 +53,7 @@ fn unreachable(node: i32) -> Error {
 }
 
 fn cut_off() -> Error {
-    Code::Unavailable.because("This node cannot reach most of the others, which may have this instance. Try again.")
+    Code::Unavailable.because("This node is cut off from others, which may have this instance. Try again.")
 }
 
 impl Peers {
@@ -64,11 +65,11 @@ impl Peers {
     /// The other node that has an instance.
     pub(super) async fn search(&self, name: &InstanceName) -> Result<Option<i32>> {
         let running = self.client.clone().running_nodes().await?;
-        let is_cut_off = running.len() * 2 < self.broker.host().image().brokers.len();
+        let misses_nodes = running.len() < self.broker.host().image().brokers.len();
         let others = running.into_iter().filter(|node| *node != self.broker.node());
         let ask = async |node| (node, timeout(SEARCH_TIME_MAX, self.send(node, name, Errand::Find)).await);
         let mut answers: FuturesUnordered<_> = others.map(ask).collect();
-        let mut outcome = if is_cut_off { Err(cut_off()) } else { Ok(None) };
+        let mut outcome = Ok(None);
         while let Some((node, answer)) = answers.next().await {
             match answer {
                 Ok(Ok(Relayed::Done)) => return Ok(Some(node)),
@@ -76,7 +77,17 @@ impl Peers {
                 _ => outcome = Err(unreachable(node)),
             }
         }
+        if outcome.is_ok() && misses_nodes && !self.reaches_controller().await {
+            return Err(cut_off());
+        }
         outcome
+    }
+
+    /// Only the side of a split that has the controller may take the other side's instances for ended.
+    async fn reaches_controller(&self) -> bool {
+        // The request may wait, which must not hold up the shared connection.
+        let mut client = self.client.fork();
+        matches!(timeout(SEARCH_TIME_MAX, quorum(&mut client)).await, Ok(Ok(Some(_))))
     }
 
     /// Whether a node that answers has a later instance of this name.
