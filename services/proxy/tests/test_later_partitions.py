@@ -2,7 +2,8 @@
 
 import pytest
 
-from api import LATEST, MANUAL_COMMITS, ok, place, unique
+from api import LATEST, MANUAL_COMMITS, Instance, ok, place, unique
+from nodes import single
 from waiting import eventually
 
 
@@ -57,6 +58,21 @@ def test_a_later_topic_comes_whole_to_the_instances_successor(api, route):
         api.fill(later, ["first"])
     with api.instance(later, LATEST, instance.group) as successor:
         assert successor.values(1) == ["first"]
+
+
+def test_a_later_topic_comes_whole_to_the_successor_of_a_crashed_instance():
+    with single("127.0.2.6", {}) as node:
+        later = unique()
+        crashed = Instance(node.api, unique(), "one")
+        ok(crashed.create(LATEST))
+        begin(crashed, "subscription", topics=[later])
+        node.kill()
+        node.start()
+        node.await_ready()
+
+        node.api.fill(later, ["first"])
+        with node.api.instance(later, LATEST, crashed.group) as successor:
+            assert eventually(lambda: (page := successor.poll()).ok and page.json())[0]["value"] == "first"
 
 
 def test_a_change_of_the_subscription_keeps_a_later_topic_and_adds_another_at_its_end(api):

@@ -116,6 +116,8 @@ impl Membership {
 
 impl Member {
     async fn run(&mut self) {
+        // A predecessor whose node has crashed stays a member until its session ends, but not beyond this join.
+        drop(self.merge_horizons().await);
         loop {
             match self.take_part().await {
                 Ok(()) => {}
@@ -176,9 +178,7 @@ impl Member {
         let places =
             joined.partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| Place::new(topic, *index)));
         let places: Vec<_> = places.collect();
-        if self.instance.lock().await?.reader.resets_to_end() {
-            retrying(async || self.merge_horizons().await).await?;
-        }
+        self.merge_horizons().await?;
         let mut committed = retrying(async || committed_positions(&self.participant(), &places).await).await?;
 
         let mut state = self.instance.lock().await?;
@@ -194,7 +194,10 @@ impl Member {
     }
 
     async fn merge_horizons(&self) -> Result<()> {
-        for user_data in self.participant().user_data_of_members().await? {
+        if !self.instance.lock().await?.reader.resets_to_end() {
+            return Ok(());
+        }
+        for user_data in retrying(async || Ok(self.participant().user_data_of_members().await?)).await? {
             self.instance.horizon.borrow_mut().merge(self.subscription.borrow().digest, &user_data);
         }
         Ok(())
