@@ -85,9 +85,11 @@ impl GroupConfig {
 
     /// Kafka compares the number of UTF-16 units; the record format has its own limit in bytes.
     pub(crate) fn metadata_too_large(&self, metadata: &str) -> bool {
-        metadata.len() > STRING_LENGTH_MAX
-            || (metadata.len() > self.offset_metadata_size_max_bytes
-                && metadata.encode_utf16().count() > self.offset_metadata_size_max_bytes)
+        let units_max = self.offset_metadata_size_max_bytes;
+        // A unit of UTF-16 takes one to three bytes, so only the sizes in between need the slow count.
+        let is_surely_too_large = metadata.len() > STRING_LENGTH_MAX.min(units_max.saturating_mul(3));
+        let has_more_units = || metadata.is_ascii() || metadata.encode_utf16().nth(units_max).is_some();
+        is_surely_too_large || (metadata.len() > units_max && has_more_units())
     }
 }
 
