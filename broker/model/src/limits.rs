@@ -355,6 +355,9 @@ pub const PATTERNS_AT_ONCE_MAX: usize = 2;
 pub const MEMBER_REQUEST_ELEMENTS_MAX: usize = 100_000;
 pub const MEMBER_REQUEST_SIZE_MAX_BYTES: usize = 16 << 20;
 
+/// The topics that a member of a consumer or share group names. Its coordinator indexes them in one step.
+pub const SUBSCRIBED_NAMES_MAX: usize = 10_000;
+
 /// A group's id times the partitions of a request. Each partition's key and record repeat the id.
 pub const REPEATED_GROUP_ID_MAX_BYTES: usize = 16 << 20;
 

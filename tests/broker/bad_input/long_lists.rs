@@ -121,7 +121,7 @@ fn a_long_text_is_not_repeated_for_each_partition() {
 
     assert_eq!(commit(&mut client, &commit_request("t", 0..1, &"m".repeat(4000))), [0]);
     assert_eq!(fetch_offsets(&mut client, "t", Some(vec![0; 100])).topics[0].partitions.len(), 100);
-    let repeated = fetch_offsets(&mut client, "t", Some(vec![0; 30_000]));
+    let repeated = fetch_offsets(&mut client, "t", Some(vec![0; 80_000]));
     assert_eq!(repeated.error_code, ErrorCode::PolicyViolation.code());
 }
 
@@ -139,8 +139,10 @@ fn a_members_long_lists_are_served_or_refused() {
         .with_member_id(string("m"))
         .with_rebalance_timeout_ms(10_000)
         .with_topic_partitions(Some(Vec::new()));
-    let too_many = join.clone().with_subscribed_topic_names(Some(vec![name("t"); 100_001]));
-    assert_eq!(client.ask(1, &too_many).error_code, ErrorCode::InvalidRequest.code());
+    for names in [10_001, 100_001] {
+        let too_many = join.clone().with_subscribed_topic_names(Some(vec![name("t"); names]));
+        assert_eq!(client.ask(1, &too_many).error_code, ErrorCode::InvalidRequest.code());
+    }
     let invalid = join.clone().with_subscribed_topic_regex(Some(string("(")));
     assert_eq!(client.ask(1, &invalid).error_code, ErrorCode::InvalidRegularExpression.code());
     let joined = client.ask(1, &join.with_subscribed_topic_regex(Some(string("t.*"))));

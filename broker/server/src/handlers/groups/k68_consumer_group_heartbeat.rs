@@ -41,7 +41,7 @@ pub(crate) async fn handle(context: Context, request: ConsumerGroupHeartbeatRequ
 async fn check(context: &Context, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     groups::check_modern(&context.core)?;
     context.check_group(Operation::Read, &request.group_id)?;
-    groups::check_seen(context, request.subscribed_topic_names.iter().flatten().map(|name| name.as_str())).await
+    groups::check_subscription(context, request.subscribed_topic_names.as_deref()).await
 }
 
 /// A worker first matches the member's regular expression against all topics, if that is due.

@@ -31,7 +31,9 @@ use futures::channel::oneshot;
 use futures::future::{self, Either};
 use thalweg_coordinator::group::{Caller, Effect, GroupShard, OFFSETS_TOPIC, Response};
 use thalweg_coordinator::{Now, ReplyKind, ReplyTo};
-use thalweg_model::limits::{MEMBER_REQUEST_ELEMENTS_MAX, MEMBER_REQUEST_SIZE_MAX_BYTES, REPEATED_GROUP_ID_MAX_BYTES};
+use thalweg_model::limits::{
+    MEMBER_REQUEST_ELEMENTS_MAX, MEMBER_REQUEST_SIZE_MAX_BYTES, REPEATED_GROUP_ID_MAX_BYTES, SUBSCRIBED_NAMES_MAX,
+};
 use thalweg_model::metadata::{Topic, features};
 use thalweg_model::security::acl::{Operation, ResourceType, Rights};
 use thalweg_protocol::error::ErrorCode;
@@ -89,6 +91,15 @@ pub async fn check_seen<'a>(context: &Context, topics: impl IntoIterator<Item = 
         context.check_topic(Operation::Describe, topic)?;
     }
     Ok(())
+}
+
+/// Checks the size of a member's subscription, and that the client may describe its topics.
+pub async fn check_subscription(context: &Context, names: Option<&[TopicName]>) -> Result<(), ErrorCode> {
+    let names = names.unwrap_or_default();
+    if names.len() > SUBSCRIBED_NAMES_MAX {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    check_seen(context, names.iter().map(|name| name.as_str())).await
 }
 
 /// The error message for a described group that fails [`check_seen`].

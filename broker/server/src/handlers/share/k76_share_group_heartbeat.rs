@@ -33,8 +33,7 @@ pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest
     if request.member_id.len() > share::MEMBER_ID_LENGTH_MAX {
         return failed(ErrorCode::InvalidRequest);
     }
-    let topics = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
-    let seen = groups::check_seen(&context, topics).await;
+    let seen = groups::check_subscription(&context, request.subscribed_topic_names.as_deref()).await;
     if let Err(code) = seen {
         return failed(code);
     }
