@@ -3,7 +3,9 @@
 //! It omits the cluster's own topics and bookkeeping, which follow from the rest and are never refused.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
+use thalweg_messages::link::{SET_ASIDE_SUFFIX, Stage, set_aside};
 use thalweg_messages::topics::{RETENTION_PAUSED, SCHEMAS_TOPIC};
 use uuid::Uuid;
 
@@ -44,6 +46,7 @@ impl ClusterImage {
     pub fn growth_bytes(&self, command: &Command) -> usize {
         match command {
             Command::CreateTopic { name, internal, .. } if *internal || name == SCHEMAS_TOPIC => 0,
+            Command::CreateTopic { name, assignments, .. } if assignments.len() == 1 && self.is_awaited(name) => 0,
             Command::CreateTopic { name, assignments, configs, .. }
             | Command::ChangeRemote { change: RemoteCommand::CreateTopic { name, assignments, configs, .. } } => {
                 of_new_topic(name, assignments, configs)
@@ -91,6 +94,15 @@ impl ClusterImage {
         }
     }
 
+    /// Whether a switch may have to set records aside in a topic of this name, before it can finish.
+    fn is_awaited(&self, name: &str) -> bool {
+        let Some(stem) = name.strip_suffix(SET_ASIDE_SUFFIX) else { return false };
+        let from_stem = self.topics.range::<_, str>((Bound::Included(stem), Bound::Unbounded));
+        let originals = from_stem.take_while(|(original, _)| set_aside::name_for(original) == name);
+        let mut mirrors = originals.filter_map(|(_, topic)| topic.mirror.as_ref());
+        mirrors.any(|mirror| matches!(mirror.stage, Stage::Returning | Stage::Cutting))
+    }
+
     fn growth_of_topic(&self, id: Uuid, set: &Settings, unset: &[String]) -> usize {
         match self.topic_by_id(id) {
             Some(topic) if topic.is_own() => 0,
@@ -124,10 +136,10 @@ impl ClusterImage {
         }
     }
 
-    /// A failover or a failback adds nothing.
+    /// A switch always passes. A failback creates a link, and the number of links has a limit of its own.
     fn growth_of_links(&self, change: &LinkChange) -> usize {
         match change {
-            LinkChange::Create { link, .. } | LinkChange::Alter { link } => {
+            LinkChange::Alter { link } => {
                 let current = self.links.get(link.spec.name.as_str());
                 of_link(link).saturating_sub(current.map_or(0, |current| of_link(current)))
             }

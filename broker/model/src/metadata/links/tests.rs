@@ -228,3 +228,23 @@ fn a_late_failback_does_not_end_a_link_that_follows() {
         at_level_6([create(1), add(), LinkChange::SetState { link: "east".to_owned(), state: LinkState::Turned }]);
     assert_eq!(image.links.get("east").unwrap().state, LinkState::Active);
 }
+
+#[test]
+fn full_metadata_admits_the_link_of_a_failback_and_the_set_aside_topic_of_a_switch() {
+    let topic = |name: &str, partitions| Command::CreateTopic {
+        name: name.to_owned(),
+        id: Uuid::nil(),
+        internal: false,
+        assignments: vec![vec![1]; partitions],
+        configs: [].into(),
+    };
+    assert_eq!(ClusterImage::default().growth_bytes(&create(1).into()), 0);
+
+    let mut image = at_level_6([create(1), add()]);
+    assert!(image.growth_bytes(&topic("t.set-aside", 1)) > 0);
+
+    apply_all(&mut image, [advance(Stage::Following, Stage::Abandoned), advance(Stage::Abandoned, Stage::Cutting)]);
+    assert_eq!(image.growth_bytes(&topic("t.set-aside", 1)), 0);
+    assert!(image.growth_bytes(&topic("t.set-aside", 2)) > 0);
+    assert!(image.growth_bytes(&topic("s.set-aside", 1)) > 0);
+}
