@@ -237,7 +237,7 @@ impl Shared {
             connection_rates: Mutex::new(ConnectionRates::new(config.quota_windows)),
             board: Arc::new(ImageBoard::new(config.cores)),
             lenders: Lenders::default(),
-            large_memory: LargeMemory::new(config),
+            large_memory: LargeMemory::new(config.memory_bytes),
             fetch_slots: Slots::new(config.fetch_session_slots),
             share_slots: Slots::new(config.share.max_share_sessions),
             services: Services::new(config),

@@ -14,6 +14,7 @@ use thalweg_reactor::unblock;
 
 use super::memory::BodySize;
 use super::{Allowance, Answer, Context, encode, refuse_unreadable};
+use crate::cores::large_memory::Reserve;
 
 /// A request up to this price, and so much of the state in its response, count as the memory of their connection.
 const FREE_BYTES: usize = 128 * 1024;
@@ -71,13 +72,17 @@ impl Context {
         self.memory.allowance(|| Allowance::new(FREE_BYTES, self.version))
     }
 
-    /// Waits for the largest allowance.
-    pub async fn expect_large_response(&self) {
-        self.expect_response(usize::MAX).await;
-    }
-
     /// Waits for an allowance of this size, or for the largest. Call it before the first payment.
     pub async fn expect_response(&self, size_bytes: usize) {
+        self.expect(Reserve::Medium, size_bytes).await;
+    }
+
+    /// Like [`Self::expect_response`], for a response to Metadata.
+    pub async fn expect_metadata(&self, size_bytes: usize) {
+        self.expect(Reserve::Metadata, size_bytes).await;
+    }
+
+    async fn expect(&self, reserve: Reserve, size_bytes: usize) {
         let large = &self.core.shared.large_memory;
         let size_bytes = size_bytes.min(large.one_max_bytes);
         let allowance = self.allowance();
@@ -87,7 +92,7 @@ impl Context {
 
         // Two requests that kept their smaller shares could wait for each other.
         self.memory.cover_response(None);
-        self.memory.cover_response(Some(large.responses.take(size_bytes).await));
+        self.memory.cover_response(Some(Box::pin(large.take_response(reserve, size_bytes)).await));
         allowance.raise_to(size_bytes);
     }
 

@@ -153,7 +153,7 @@ async fn expect<'a>(context: &Context, topics: impl Iterator<Item = Option<&'a T
         }
         yield_if_due().await;
     }
-    context.expect_response(size_bytes + partitions_max * BUILT_PARTITION_BYTES).await;
+    context.expect_metadata(size_bytes + partitions_max * BUILT_PARTITION_BYTES).await;
 }
 
 fn encoded_bytes_max(topic: &Topic) -> usize {
