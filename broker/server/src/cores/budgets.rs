@@ -48,6 +48,8 @@ pub(crate) struct Budgets {
     pub(crate) administrations: Arc<Semaphore>,
     /// The same for the admin API's reports.
     pub(crate) reports: Arc<Semaphore>,
+    /// The same for clients' telemetry.
+    pub(crate) telemetry: Arc<Semaphore>,
     /// TLS handshakes on worker threads.
     pub(crate) handshakes: Budget,
     /// Produce requests and dead letters whose batches worker threads decompress or compress.
@@ -79,6 +81,7 @@ impl Budgets {
             reads: ReadMemory::new(fetch_bytes / 2),
             administrations: Arc::new(Semaphore::new(ADMINISTRATIONS_AT_ONCE_MAX)),
             reports: Arc::new(Semaphore::new(1)),
+            telemetry: Arc::new(Semaphore::new(1)),
             handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
             recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
             patterns: Budget::new(PATTERNS_AT_ONCE_MAX),

@@ -91,6 +91,11 @@ impl Context {
         self.on_worker(&self.core.budgets.reports, Box::new(work)).await
     }
 
+    /// Like [`Self::apart`], for a client's telemetry. Its records wait behind it, so no administration may delay it.
+    pub async fn for_telemetry<T: Send + 'static>(&self, work: impl FnOnce(&View) -> T + Send + 'static) -> T {
+        self.on_worker(&self.core.budgets.telemetry, Box::new(work)).await
+    }
+
     /// Frees a list that grows with the request.
     pub async fn discard(&self, list: impl Send + 'static) {
         if self.memory.is_large() {

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::client_metrics::{INTERVAL_MS_DEFAULT, Property, Subscription};
@@ -77,11 +78,27 @@ pub struct Wanted {
     pub subscription_id: i32,
     pub interval_ms: i32,
     /// Prefixes of metrics' names; `*` alone is everything.
-    pub metrics: BTreeSet<String>,
+    pub metrics: Arc<BTreeSet<String>>,
+}
+
+/// The distinct lists of metrics that clients have subscribed to. Clients share them, because anybody can add clients.
+#[derive(Debug, Default)]
+struct Lists(BTreeSet<Arc<BTreeSet<String>>>);
+
+impl Lists {
+    fn share(&mut self, metrics: BTreeSet<String>) -> Arc<BTreeSet<String>> {
+        if let Some(known) = self.0.get(&metrics) {
+            return Arc::clone(known);
+        }
+        self.0.retain(|list| Arc::strong_count(list) > 1);
+        let new = Arc::new(metrics);
+        self.0.insert(Arc::clone(&new));
+        new
+    }
 }
 
 impl Wanted {
-    fn of(id: Uuid, about: &About, subscriptions: &[Subscription]) -> Self {
+    fn of(id: Uuid, about: &About, subscriptions: &[Subscription], lists: &mut Lists) -> Self {
         let mine: Vec<_> =
             subscriptions.iter().filter(|one| one.matches(|property| about.value_of(property))).collect();
         let mut metrics: BTreeSet<String> = mine.iter().flat_map(|one| one.metrics.iter().cloned()).collect();
@@ -90,7 +107,7 @@ impl Wanted {
         }
         let interval_ms = mine.iter().map(|one| one.interval_ms).min().unwrap_or(INTERVAL_MS_DEFAULT);
         let interval_ms = interval_ms.min(INTERVAL_MS_DEFAULT);
-        Self { subscription_id: subscription_id(id, &metrics, interval_ms), interval_ms, metrics }
+        Self { subscription_id: subscription_id(id, &metrics, interval_ms), interval_ms, metrics: lists.share(metrics) }
     }
 
     /// A client may push more than it was asked for.
@@ -138,6 +155,7 @@ pub(super) struct Client {
 pub(super) struct Clients {
     by_id: HashMap<Uuid, Client>,
     order: BTreeMap<(MonotonicMs, u64), Uuid>,
+    lists: Lists,
     contacts: u64,
     series_count: usize,
 }
@@ -200,9 +218,9 @@ impl Clients {
             self.make_room();
         }
         self.order.insert(seen, id);
-        let client = self.by_id.entry(id).or_insert_with(|| Client::new(id, about, subscriptions));
+        let client = self.by_id.entry(id).or_insert_with(|| Client::new(id, about, subscriptions, &mut self.lists));
         client.seen = seen;
-        let wanted = Wanted::of(id, &client.about, subscriptions);
+        let wanted = Wanted::of(id, &client.about, subscriptions, &mut self.lists);
         if wanted != client.wanted {
             if wanted.metrics != client.wanted.metrics {
                 self.series_count -= std::mem::take(&mut client.series).len();
@@ -244,9 +262,9 @@ impl Clients {
 }
 
 impl Client {
-    fn new(id: Uuid, about: About, subscriptions: &[Subscription]) -> Self {
+    fn new(id: Uuid, about: About, subscriptions: &[Subscription], lists: &mut Lists) -> Self {
         Self {
-            wanted: Wanted::of(id, &about, subscriptions),
+            wanted: Wanted::of(id, &about, subscriptions, lists),
             about,
             series: Series::default(),
             last_get: None,

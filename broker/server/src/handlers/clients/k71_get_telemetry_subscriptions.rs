@@ -22,7 +22,7 @@ pub(crate) async fn handle(
     let about = about(&context, id);
 
     // The patterns of subscriptions are compiled and matched under locks that all cores share.
-    let response = context.apart(move |view| subscribe(view, id, about)).await;
+    let response = context.for_telemetry(move |view| subscribe(view, id, about)).await;
     response.unwrap_or_else(|code| GetTelemetrySubscriptionsResponse::default().with_error_code(code.code()))
 }
 
@@ -35,7 +35,7 @@ fn subscribe(view: &View, id: uuid::Uuid, about: About) -> Result<GetTelemetrySu
         .with_push_interval_ms(wanted.interval_ms)
         .with_telemetry_max_bytes(i32::try_from(view.config.telemetry_max_bytes).unwrap_or(i32::MAX))
         .with_delta_temporality(true)
-        .with_requested_metrics(wanted.metrics.into_iter().map(StrBytes::from_string).collect()))
+        .with_requested_metrics(wanted.metrics.iter().cloned().map(StrBytes::from_string).collect()))
 }
 
 /// In Kafka's order of preference (`ClientMetricsManager.SUPPORTED_COMPRESSION_TYPES`).

@@ -26,6 +26,6 @@ pub(crate) async fn handle(context: Context, request: PushTelemetryRequest) -> P
         };
         view.shared.telemetry.push(&view.image.client_metrics, about, &push, view.shared.clock.now().monotonic)
     };
-    let pushed = context.apart(pushing).await;
+    let pushed = context.for_telemetry(pushing).await;
     PushTelemetryResponse::default().with_error_code(pushed.err().map_or(0, |code| code.code()))
 }

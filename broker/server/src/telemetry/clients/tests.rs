@@ -71,14 +71,26 @@ fn what_is_wanted_comes_from_every_subscription_that_fits() {
     ];
     let mut clients = Clients::default();
     let one = clients.get(id(1), about(1, "one"), &subscriptions, START).unwrap();
-    assert_eq!((one.metrics, one.interval_ms), (["a.", "b.", "c."].map(str::to_owned).into(), 5000));
+    assert_eq!((one.metrics, one.interval_ms), (Arc::new(["a.", "b.", "c."].map(str::to_owned).into()), 5000));
     let two = clients.get(id(2), about(2, "two"), &subscriptions, START).unwrap();
-    assert_eq!((two.metrics, two.interval_ms), (["b.", "c."].map(str::to_owned).into(), 9000));
+    assert_eq!((two.metrics, two.interval_ms), (Arc::new(["b.", "c."].map(str::to_owned).into()), 9000));
     let three = clients.get(id(3), about(3, "three"), &[], START).unwrap();
     assert_eq!((three.metrics.len(), three.interval_ms), (0, INTERVAL_MS_DEFAULT));
     let all = [subscription("x", "5000", ""), subscription("*", "6000", "")];
     let four = clients.get(id(4), about(4, "four"), &all, START).unwrap();
-    assert_eq!(four.metrics, ["*".to_owned()].into());
+    assert_eq!(*four.metrics, BTreeSet::from(["*".to_owned()]));
+}
+
+#[test]
+fn clients_share_their_list_of_metrics_and_old_lists_are_freed() {
+    let mut clients = Clients::default();
+    for metric in ["a.", "b.", "c.", "d."] {
+        let subscriptions = [subscription(metric, "5000", "")];
+        let [one, two] =
+            [1, 2].map(|number| clients.get(id(number), about(number, "c"), &subscriptions, START).unwrap());
+        assert!(Arc::ptr_eq(&one.metrics, &two.metrics));
+        assert!(clients.lists.0.len() <= 2);
+    }
 }
 
 #[test]
