@@ -154,7 +154,9 @@ mod tests {
         assert_eq!(parse_head(&mut frame(3, 9, b"\xff\xfe")), negative);
         let cut = damaged(WireError::Truncated { needed: 4, available: 3 });
         assert_eq!(parse_head(&mut frame(3, 9, b"\x00\x04abc")), cut);
-        let endless = damaged(WireError::Truncated { needed: 1, available: 0 });
+        let without_its_field = damaged(WireError::Truncated { needed: 1, available: 0 });
+        assert_eq!(parse_head(&mut frame(3, 9, b"\xff\xff\x01")), without_its_field);
+        let endless = damaged(WireError::TooManyTaggedFields { count: u32::MAX as usize });
         assert_eq!(parse_head(&mut frame(3, 9, b"\xff\xff\xff\xff\xff\xff\x0f")), endless);
         let not_text = Err(HeadError::ClientIdNotUtf8 { api_key: 3, api_version: 9 });
         assert_eq!(parse_head(&mut frame(3, 9, b"\x00\x01\xff\x00")), not_text);
