@@ -66,7 +66,7 @@ impl Peers {
     pub(super) async fn search(&self, name: &InstanceName) -> Result<Option<i32>> {
         let running = self.client.clone().running_nodes().await?;
         let misses_nodes = running.len() < self.broker.host().image().brokers.len();
-        let others = running.into_iter().filter(|node| *node != self.broker.node());
+        let others = running.iter().copied().filter(|node| *node != self.broker.node());
         let ask = async |node| (node, timeout(SEARCH_TIME_MAX, self.send(node, name, Errand::Find)).await);
         let mut answers: FuturesUnordered<_> = others.map(ask).collect();
         let mut outcome = Ok(None);
@@ -77,17 +77,21 @@ impl Peers {
                 _ => outcome = Err(unreachable(node)),
             }
         }
-        if outcome.is_ok() && misses_nodes && !self.reaches_controller().await {
+        if outcome.is_ok() && misses_nodes && !self.has_most_voters(&running).await {
             return Err(cut_off());
         }
         outcome
     }
 
-    /// Only the side of a split that has the controller may take the other side's instances for ended.
-    async fn reaches_controller(&self) -> bool {
+    /// Only the side of a split that has most of the controller's voters may take the other side's instances for ended.
+    async fn has_most_voters(&self, running: &[i32]) -> bool {
         // The request may wait, which must not hold up the shared connection.
         let mut client = self.client.fork();
-        matches!(timeout(SEARCH_TIME_MAX, quorum(&mut client)).await, Ok(Ok(Some(_))))
+        let Ok(Ok(Some(described))) = timeout(SEARCH_TIME_MAX, quorum(&mut client)).await else { return false };
+
+        // A leader that is cut off still answers for a moment.
+        let voters = &described.current_voters;
+        voters.iter().filter(|voter| running.contains(&voter.replica_id.0)).count() * 2 > voters.len()
     }
 
     /// Whether a node that answers has a later instance of this name.
