@@ -93,8 +93,10 @@ pub async fn with_pattern<T: Send + 'static>(core: &Core, work: impl FnOnce() ->
 
 /// Removes the items that repeat an earlier one's name, and keeps the order.
 pub fn once<T>(mut items: Vec<T>, name: impl Fn(&T) -> &StrBytes) -> Vec<T> {
-    let mut seen = HashSet::new();
-    items.retain(|item| seen.insert(name(item).clone()));
+    if items.len() > 1 {
+        let mut seen = HashSet::new();
+        items.retain(|item| seen.insert(name(item).clone()));
+    }
     items
 }
 

@@ -131,6 +131,13 @@ fn is_served(timestamp: i64, version: i16) -> bool {
 
 /// For each partition in the order of the request, whether the request names it more than once.
 fn find_repeats(topics: &[ListOffsetsTopic]) -> Vec<bool> {
+    // The usual request needs no hashing.
+    if let [topic] = topics
+        && topic.partitions.is_sorted_by(|one, next| one.partition_index < next.partition_index)
+    {
+        return vec![false; topic.partitions.len()];
+    }
+
     let mut counts: HashMap<&TopicName, HashMap<i32, usize>> = HashMap::new();
     for topic in topics {
         let counts = counts.entry(&topic.name).or_default();
