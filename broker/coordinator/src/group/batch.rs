@@ -29,9 +29,10 @@ pub(crate) fn of_changes(
         return Ok(batch);
     }
 
-    let mut from_client = changes.iter().filter(|change| change.is_from_client()).peekable();
-    if from_client.peek().is_some() {
-        build(producer, from_client.map(largest_input), limits.from_client_bytes, now)?;
+    let from_client: Vec<&Change> = changes.iter().filter(|change| change.is_from_client()).collect();
+    // The upgrade of a classic group writes all its members, and each was accepted on its own.
+    for input in from_client.chunk_by(|change, _| !matches!(change, Change::Modern { .. })) {
+        build(producer, input.iter().copied().map(largest_input), limits.from_client_bytes, now)?;
     }
     build(producer, all(), limits.derived_bytes, now)
 }

@@ -69,3 +69,21 @@ fn a_classic_group_is_stored_although_its_members_together_exceed_max_message_by
     run(bench, "restart");
     assert_eq!(bench.shard.group("g").unwrap().members.len(), 5);
 }
+
+#[test]
+fn a_classic_group_is_upgraded_although_its_members_together_exceed_max_message_bytes() {
+    let bench = &mut Bench::new();
+    run(bench, "config batch=1000 delay=0");
+    let topic = "t".repeat(200);
+    for instance in 0..8 {
+        run(bench, &format!("join instance=i{instance} protocols=range:{topic}"));
+    }
+    run(bench, "advance ms=0");
+    run(bench, "sync member=M1 instance=i0 generation=1");
+
+    let answer = run(bench, "beat member=A");
+    assert!(!answer.contains("UNKNOWN_SERVER_ERROR"), "{answer}");
+
+    run(bench, "restart");
+    assert_eq!(bench.shard.consumer_group("g").unwrap().members.len(), 9);
+}
