@@ -1,5 +1,6 @@
 """Commits beside a successor, a transaction, a restore and a node's stop."""
 
+import socket
 import time
 
 import pytest
@@ -80,6 +81,19 @@ def test_a_replaced_page_is_not_covered_by_a_later_confirmation(api, three):
         assert (len(ok(replaced)), len(ok(shorter))) == (3, 1)
         ok(api.post(f"{instance.path}/offsets", params={"after": page_of(shorter)}))
         assert refusal(api.post(f"{instance.path}/offsets", params={"after": page_of(replaced)})) == 40903
+
+
+def test_a_connection_that_is_stuck_with_an_earlier_page_keeps_no_later_one_from_a_commit(node, api, kafka):
+    topic = api.new_topic(settings={"max.message.bytes": str(20 << 20)})
+    kafka.store(topic, bytes(12 << 20), b"next")
+    with api.instance(settings=MANUAL_COMMITS | {"format": "binary"}) as instance:
+        instance.tell("assignments", partitions=place(topic))
+        with socket.create_connection((node.host, 8082), PATIENCE_SECONDS) as stuck:
+            stuck.sendall(f"GET {instance.path}/records?timeout=60000 HTTP/1.1\r\nHost: {node.host}\r\n\r\n".encode())
+            assert stuck.recv(12) == b"HTTP/1.1 200"
+            assert column(instance.take(1), "offset") == [1]
+            instance.commit()
+            assert kafka.committed(instance.group, topic) == 2
 
 
 def test_a_position_in_a_missing_partition_waits_for_it(api, three):

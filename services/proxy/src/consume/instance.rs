@@ -52,8 +52,8 @@ pub(super) struct State {
     pub(super) pages: Pages,
     /// The client names the last page that it has received.
     confirms_pages: bool,
-    /// The body of each page has a clone, until its connection has taken all of it.
-    unsent_pages: Arc<()>,
+    /// The body of the last page has a clone, until its connection has taken all of it.
+    unsent_page: Arc<()>,
     pub(super) commits: Commits,
 }
 
@@ -107,7 +107,7 @@ impl Instance {
                 offer: None,
                 pages,
                 confirms_pages: false,
-                unsent_pages: Arc::default(),
+                unsent_page: Arc::default(),
                 commits: Commits::new(),
             }),
             _place: place,
@@ -261,12 +261,14 @@ impl State {
 
     /// For a commit that names no offsets.
     pub(super) fn usual_cover(&self) -> Cover {
-        let is_sending = Arc::strong_count(&self.unsent_pages) > 1;
+        let is_sending = Arc::strong_count(&self.unsent_page) > 1;
         if self.confirms_pages || is_sending { Cover::Confirmed } else { Cover::Sent }
     }
 
-    pub(super) fn page_body(&self, bytes: Vec<u8>) -> Bytes {
-        Bytes::from_owner(PageBody { bytes, _unsent: Arc::clone(&self.unsent_pages) })
+    pub(super) fn page_body(&mut self, bytes: Vec<u8>) -> Bytes {
+        // The poll has settled the earlier pages, even if a connection still has one.
+        self.unsent_page = Arc::default();
+        Bytes::from_owner(PageBody { bytes, _unsent: Arc::clone(&self.unsent_page) })
     }
 
     pub(super) fn seek(&mut self, place: &Place, start: Start) {
