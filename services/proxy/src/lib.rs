@@ -7,7 +7,7 @@
 //!                 └─► cluster: metadata, settings, groups, ACLs ──────┘
 //! ```
 //!
-//! It runs on one thread. Only `formats::jobs` reads schemas and their payloads, and decoders run it (ADR 0067).
+//! It runs on one thread, and a worker unpacks large batches. Only `formats::jobs` reads schemas and their payloads, and decoders run it (ADR 0067).
 //!
 //! **Invariant:** a failure that can pass gives a status of 5xx, unless the response has begun, or its client is an
 //! `EventSource`.
@@ -64,6 +64,7 @@ struct Proxy {
     cluster_changes: Semaphore,
     producers: produce::Producers,
     instances: consume::Instances,
+    unpacker: Rc<consume::Unpacker>,
     peers: relay::Peers,
     schemas: formats::Schemas,
 }
@@ -168,6 +169,7 @@ impl Proxy {
             cluster_changes: Semaphore::new(limits::CLUSTER_CALLS_MAX),
             producers: produce::Producers::new(quarter),
             instances: consume::Instances::default(),
+            unpacker: Rc::new(consume::Unpacker::new()),
             peers: relay::Peers::new(&broker),
             schemas: formats::Schemas::new(broker.clone()),
             settings,

@@ -129,6 +129,20 @@ def test_large_records_come_alone_and_a_huge_one_is_omitted(node, api):
         assert instance.values(2) == [{"@omitted": 17 * MIB}, 1]
 
 
+def test_batches_that_a_worker_unpacks_come_whole_beside_light_ones(node, api):
+    light = api.new_topic()
+    api.fill(light, [0, 1, 2])
+    heavy = [api.new_topic(settings={"max.message.bytes": str(20 * MIB)}) for _ in range(2)]
+    for topic in heavy:
+        node.kafka.store(topic, b"0", bytes(17 * MIB), b"2", codec="zstd")
+
+    with api.instance() as instance:
+        instance.tell("assignments", partitions=place(heavy[0]) + place(light) + place(heavy[1]))
+        records = instance.take(9)
+    values = [[record["value"] for record in records if record["topic"] == topic] for topic in [light, *heavy]]
+    assert values == [[0, 1, 2]] + [[0, {"@omitted": 17 * MIB}, 2]] * 2
+
+
 def test_a_full_budget_does_not_look_like_the_end_of_a_topic():
     with single("127.0.2.2", {"thalweg.proxy.memory.bytes": 128 * MIB}) as node:
         topic = node.api.new_topic()

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use thalweg_client::driver::{Connection, Fetched};
@@ -11,6 +12,7 @@ use tokio::sync::Notify;
 
 use super::access::Access;
 use super::routing::PAUSE;
+use super::unpack::Unpacker;
 use crate::budget::{Budget, Held};
 use crate::error::{Error, Result};
 use crate::limits::RETRYING_TIME_MAX;
@@ -42,17 +44,18 @@ pub(super) enum Fetch {
 }
 
 pub(super) struct Response {
-    pub(super) fetched: Fetched,
+    pub(super) fetched: Arc<Fetched>,
     _memory: Held,
 }
 
 /// The budget's refusal.
 struct NoRoom(Error);
 
-/// The parts of a reader that its lanes use.
+/// The parts of a reader that it shares with its lanes, or with other readers.
 pub(super) struct Means {
     pub(super) access: Rc<Access>,
     pub(super) memory: Budget,
+    pub(super) unpacker: Rc<Unpacker>,
     /// Rings when a fetch ends.
     pub(super) bell: Rc<Notify>,
 }
@@ -152,6 +155,6 @@ impl Shared {
             Err(refusal) => Err(refusal),
         };
         self.connection.replace(Some(connection));
-        Ok(fetched.map(|(fetched, memory)| Response { fetched, _memory: memory }).map_err(NoRoom))
+        Ok(fetched.map(|(fetched, memory)| Response { fetched: Arc::new(fetched), _memory: memory }).map_err(NoRoom))
     }
 }

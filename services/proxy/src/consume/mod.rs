@@ -20,6 +20,7 @@ pub(crate) mod relay;
 mod render;
 pub(crate) mod requests;
 mod routing;
+mod unpack;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -30,6 +31,7 @@ use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_protocol::PartitionIndex;
 
 pub(crate) use self::instances::Instances;
+pub(crate) use self::unpack::Unpacker;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {

@@ -8,7 +8,8 @@ use thalweg_service::http::media_types;
 use tokio::time::timeout;
 
 use super::instance::{Instance, Standing, State};
-use super::reader::{Found, Room};
+use super::reader::Found;
+use super::unpack::Room;
 use super::{instances, render, routing};
 use crate::error::{Code, Error, Result};
 use crate::formats::Format;
@@ -113,7 +114,7 @@ async fn look(state: &mut State, room: Room) -> Result<Vec<Found>> {
         return Err(Code::WrongState.because("The instance has no subscription and no assignments."));
     }
     state.route().await?;
-    state.reader.peek(room)
+    state.reader.peek(room).await
 }
 
 async fn deliver(call: &Call, state: &mut State, format: Format, mut page: Vec<Found>) -> Result<Reply> {

@@ -5,10 +5,9 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use thalweg_client::check;
 use thalweg_client::consumer::{Config, Cursor, Start};
-use thalweg_client::fetch::{Position, Reading, Visit};
+use thalweg_client::fetch::Position;
 use thalweg_client::metadata::known;
 use thalweg_model::metadata::Topic;
 use thalweg_protocol::messages::FetchRequest;
@@ -21,6 +20,7 @@ use tokio::sync::Notify;
 use super::access::Access;
 use super::lane::{Fetch, Lane, Means, Pace, Response};
 use super::routing::Routing;
+use super::unpack::{Room, Turn, Unpacked, Wish};
 use super::{Place, Positions};
 use crate::Proxy;
 use crate::budget::Held;
@@ -29,8 +29,6 @@ use crate::limits::{INSTANCE_PARTITIONS_MAX, RETRYING_TIME_MAX};
 
 /// A cursor, and its copies in commits and fetches.
 const PARTITION_MEMORY_BYTES: usize = 512;
-/// A header counts as at least this, so that empty ones fill a page too.
-const HEADER_BYTES_MIN: usize = 16;
 
 pub(super) struct Reader {
     means: Rc<Means>,
@@ -46,11 +44,11 @@ pub(super) struct Reader {
     memory: Option<Held>,
 }
 
-/// The limits of a page. Its first record may exceed them.
-#[derive(Clone, Copy)]
-pub(super) struct Room {
-    pub(super) bytes: usize,
-    pub(super) records: usize,
+/// A page while it is filled.
+struct Page {
+    found: Vec<Found>,
+    room: Room,
+    turn: Option<Turn>,
 }
 
 /// A record that its consumer has not got yet.
@@ -73,8 +71,9 @@ impl Reader {
         let mut config = Config { reset, ..Config::default() };
         config.limits.read_committed = read_committed;
         let access = Rc::new(Access::new(&proxy.broker, caller));
+        let unpacker = Rc::clone(&proxy.unpacker);
         Self {
-            means: Rc::new(Means { access, memory: proxy.unread.clone(), bell: Rc::default() }),
+            means: Rc::new(Means { access, memory: proxy.unread.clone(), unpacker, bell: Rc::default() }),
             routing: Routing::new(config),
             lanes: BTreeMap::new(),
             starved: BTreeMap::new(),
@@ -265,7 +264,7 @@ impl Reader {
     }
 
     /// The fetched records after the positions. Leaders that have none left get their next fetch.
-    pub(super) fn peek(&mut self, mut room: Room) -> Result<Vec<Found>> {
+    pub(super) async fn peek(&mut self, room: Room) -> Result<Vec<Found>> {
         let leaders: BTreeSet<_> = self.routing.all().filter_map(|(_, cursor)| cursor.leader).collect();
         self.starved.retain(|place, _| self.routing.cursor(place).is_some_and(|cursor| cursor.leader.is_some()));
         self.lanes.retain(|leader, _| leaders.contains(leader));
@@ -274,21 +273,20 @@ impl Reader {
             self.end_hindrance_if_routed();
         }
 
-        let bytes_max = room.bytes;
-        let mut page = Vec::new();
+        let mut page = Page { found: Vec::new(), room, turn: None };
         for leader in self.in_turn(leaders.into_iter().collect()) {
-            let next = match self.lanes.entry(leader).or_default().fetch() {
+            let fetch = self.lanes.entry(leader).or_default().fetch();
+            let next = match fetch {
                 Fetch::Idle => Ok(Some(Pace::Prompt)),
                 Fetch::Running(_) | Fetch::Crowded(_) => Ok(None),
-                Fetch::Done(response) => {
-                    response.and_then(|response| self.read(&response, leader, &mut room, &mut page))
-                }
+                Fetch::Done(Ok(response)) => self.read(&response, leader, &mut page).await,
+                Fetch::Done(Err(error)) => Err(error),
             };
             match next {
-                Ok(Some(pace)) => self.fetch(leader, pace, bytes_max),
+                Ok(Some(pace)) => self.fetch(leader, pace, room.bytes),
                 Ok(None) => {}
                 // The records before it come first.
-                Err(_) if !page.is_empty() => {}
+                Err(_) if !page.found.is_empty() => {}
                 Err(error) => {
                     self.lanes.remove(&leader);
                     self.routing.forget(leader);
@@ -296,8 +294,8 @@ impl Reader {
                 }
             }
         }
-        self.turn += usize::from(!page.is_empty());
-        Ok(page)
+        self.turn += usize::from(!page.found.is_empty());
+        Ok(page.found)
     }
 
     fn in_turn<T>(&self, mut all: Vec<T>) -> Vec<T> {
@@ -329,16 +327,10 @@ impl Reader {
     }
 
     /// Returns the pace of the next fetch, if the response has no records left.
-    fn read(
-        &mut self,
-        response: &Response,
-        leader: i32,
-        room: &mut Room,
-        page: &mut Vec<Found>,
-    ) -> Result<Option<Pace>> {
+    async fn read(&mut self, response: &Response, leader: i32, page: &mut Page) -> Result<Option<Pace>> {
         let view = response.fetched.view()?;
         check("fetching", view.error_code)?;
-        let records_before = page.len();
+        let records_before = page.found.len();
         // Neither other records nor a quota can have kept a partition's records out.
         let had_room = view.throttle_time_ms == 0 && view.partitions().flatten().all(|it| it.records.is_empty());
         let mut pace = Pace::Waiting;
@@ -362,7 +354,7 @@ impl Reader {
             }
             let Some(position) = cursor.position() else { continue };
             let end = if self.reads_committed() { fetched.last_stable_offset } else { fetched.high_watermark };
-            let is_behind = self.read_partition(&fetched, &place, position, room, page)? < end.0;
+            let is_behind = self.read_partition(response, &fetched, &place, position, page).await? < end.0;
             let is_starved = is_behind && had_room;
             if is_starved || !is_behind || !fetched.records.is_empty() {
                 self.note_starvation(&place, is_starved);
@@ -370,13 +362,13 @@ impl Reader {
             if is_behind && !is_starved {
                 pace = Pace::Prompt;
             }
-            if room.records == 0 {
+            if page.room.records == 0 {
                 return Ok(None);
             }
         }
 
         self.end_hindrance_if_routed();
-        Ok((page.len() == records_before).then_some(pace))
+        Ok((page.found.len() == records_before).then_some(pace))
     }
 
     fn note_starvation(&mut self, place: &Place, is_starved: bool) {
@@ -405,31 +397,27 @@ impl Reader {
     }
 
     /// Returns the offset that it has reached.
-    fn read_partition(
+    async fn read_partition(
         &mut self,
+        response: &Response,
         fetched: &FetchedPartition<'_>,
         place: &Place,
-        mut position: Position,
-        room: &mut Room,
-        page: &mut Vec<Found>,
+        from: Position,
+        page: &mut Page,
     ) -> Result<i64> {
-        let records_before = page.len();
-        Reading::new(self.reads_committed()).records(fetched, &mut position, |record| {
-            let bytes = size_bytes(record);
-            if room.records == 0 || bytes > room.bytes && !page.is_empty() {
-                room.records = 0;
-                return Visit::Leave;
-            }
-            *room = Room { bytes: room.bytes.saturating_sub(bytes), records: room.records - 1 };
-            page.push(Found {
-                place: place.clone(),
-                record: detached(record),
-                next: Position { offset: record.offset.0 + 1, epoch: None },
-            });
-            Visit::Next
-        })?;
+        let records_before = page.found.len();
+        let wish =
+            Wish { from, room: page.room, is_page_empty: records_before == 0, read_committed: self.reads_committed() };
+        let Unpacked { records, room, end } =
+            self.means.unpacker.unpack(&response.fetched, fetched, wish, &mut page.turn).await;
+        page.room = room;
+        page.found.extend(records.into_iter().map(|record| {
+            let next = Position { offset: record.offset.0 + 1, epoch: None };
+            Found { place: place.clone(), record, next }
+        }));
+        let position = end?;
 
-        let found = page.get_mut(records_before..).unwrap_or_default();
+        let found = page.found.get_mut(records_before..).unwrap_or_default();
         note_epochs(found, fetched.records);
         match found.last_mut() {
             Some(last) => last.next = position,
@@ -448,17 +436,4 @@ fn note_epochs(found: &mut [Found], fetched: &[u8]) {
             one.next.epoch = known(header.leader_epoch.0);
         }
     }
-}
-
-pub(super) fn size_bytes(record: &Record) -> usize {
-    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let headers = record.headers.iter().map(|(name, value)| HEADER_BYTES_MIN.max(name.len() + length(value)));
-    length(&record.key) + length(&record.value) + headers.sum::<usize>()
-}
-
-/// A copy that does not keep its whole decompressed batch in memory.
-fn detached(record: &Record) -> Record {
-    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-    let headers = record.headers.iter().map(|(name, value)| (Bytes::copy_from_slice(name), copy(value)));
-    Record { key: copy(&record.key), value: copy(&record.value), headers: headers.collect(), ..*record }
 }

@@ -7,7 +7,8 @@ use thalweg_decoder::Source;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_schema::wire::{Framed, SchemaKey, Side};
 
-use super::reader::{Found, size_bytes};
+use super::reader::Found;
+use super::unpack::size_bytes;
 use crate::error::{Code, Result};
 use crate::formats::{Decode, Format, Payload, json, write_base64};
 use crate::http::Call;
