@@ -155,6 +155,10 @@ impl Session {
         let more_bytes = size_bytes.saturating_sub(self.held.bytes());
         memory.check(Kind::Sessions, more_bytes).map_err(|Full| ErrorCode::ShareSessionLimitReached)?;
         self.partitions.extend(named.iter().copied());
+        // Repeated and forgotten partitions leave capacity that is not counted.
+        if self.partitions.len() * 3 < self.partitions.capacity() {
+            self.partitions.shrink_to_fit();
+        }
         self.held.set(memory, Kind::Sessions, size_bytes);
         Ok(())
     }
@@ -183,6 +187,22 @@ mod tests {
         assert_eq!(sessions.advance(&a, 1, &[], &[], now), Err(ErrorCode::InvalidShareSessionEpoch));
         assert_eq!(sessions.close(&a).unwrap().len(), 2);
         assert_eq!(sessions.close(&a), Err(ErrorCode::ShareSessionNotFound));
+    }
+
+    #[test]
+    fn a_session_keeps_no_room_for_repeated_or_forgotten_partitions() {
+        let now = Instant::now();
+        let mut sessions = ShareSessions::new(Slots::new(1), StateMemory::new(1 << 20));
+        let a = member("a");
+        let many: Vec<TopicIndex> = (1..1000).map(|index| (Uuid::nil(), index)).collect();
+        let capacity = |sessions: &ShareSessions| sessions.sessions.get(&a).unwrap().partitions.capacity();
+
+        sessions.open(&a, &[(Uuid::nil(), 0)].repeat(1000), HERE, now).unwrap();
+        assert!(capacity(&sessions) <= 3);
+
+        sessions.advance(&a, 1, &many, &many, now).unwrap();
+        assert_eq!(sessions.advance(&a, 2, &[], &[], now).unwrap(), [(Uuid::nil(), 0)]);
+        assert!(capacity(&sessions) <= 3);
     }
 
     #[test]

@@ -125,10 +125,15 @@ impl PartitionSet {
         self.unlist(entry.turn);
         // The last entry has taken the slot. Its next look renews its watch, which names the former slot.
         self.change(slot);
+        self.shrink();
+        true
+    }
+
+    /// Frees the capacity that [`PARTITION_BYTES`] does not count.
+    pub fn shrink(&mut self) {
         if self.entries.len() * 3 < self.entries.capacity() {
             self.entries.shrink_to(self.entries.len() + self.entries.len() / 4);
         }
-        true
     }
 
     /// Makes the next round look at a partition.
@@ -353,6 +358,15 @@ pub(super) mod tests {
         assert_eq!([model.fetch(0), model.fetch(0)], [[(1, false)], [(1, false)]]);
         model.ends = vec![0, 0];
         assert_eq!([model.fetch(0), model.fetch(0)], [vec![(1, false)], vec![]]);
+    }
+
+    #[test]
+    fn a_repeated_partition_keeps_the_memory_of_one() {
+        let mut set = PartitionSet::with_capacity(1000);
+        (0..1000).for_each(|offset| set.want(key(0), wanted(offset)));
+        set.shrink();
+        assert!(set.entries.capacity() <= 3);
+        assert_eq!(set.get(0), Some((&key(0), wanted(999))));
     }
 
     #[test]

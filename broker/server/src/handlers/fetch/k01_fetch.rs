@@ -182,6 +182,8 @@ async fn open_session(
         let count = request.topics.iter().map(|topic| topic.partitions.len()).sum();
         let partitions = Rc::new(RefCell::new(PartitionSet::with_capacity(count)));
         want(&partitions, request.topics).await;
+        // The count includes repeated partitions, for which neither a session nor a wait pays.
+        partitions.borrow_mut().shrink();
         if epoch == FINAL_EPOCH {
             return Ok((Mode::Full, partitions));
         }
