@@ -199,7 +199,7 @@ impl Node {
                 swelling.apply(&body(key, version, &self.world), flexible(key, version), self.form.price_bytes);
             match self.send(&request(key, version, &swollen)) {
                 Reply::Answer(answer) => assert_eq!(answer[..4], CORRELATION.to_be_bytes()),
-                Reply::Closed if swelling.growth == Growth::TooMany && self.broker.is_running() => {}
+                Reply::Closed if is_refused_by_closing(key, version, swelling.growth) && self.broker.is_running() => {}
                 other => return Some(format!("{other:?}; the log ends with\n{}", self.broker.log_tail())),
             }
         }
@@ -222,6 +222,15 @@ impl Node {
         let is_long = |stall: &&str| stall.rsplit(' ').next().unwrap().parse::<f64>().unwrap() > STEP_MAX.as_secs_f64();
         let long: Vec<&str> = stalls.filter(is_long).collect();
         (!long.is_empty()).then(|| format!("steps of {}", long.join(", ")))
+    }
+}
+
+/// The documented refusals that no response can carry.
+const fn is_refused_by_closing(key: ApiKey, version: i16, growth: Growth) -> bool {
+    match growth {
+        Growth::TooMany => true,
+        Growth::LongItems | Growth::UnderLongNames { .. } => matches!(key, ApiKey::Fetch) && version < 7,
+        _ => false,
     }
 }
 

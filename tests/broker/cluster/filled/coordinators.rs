@@ -31,7 +31,7 @@ const TOPOLOGY_TOPICS: usize = 4999;
 const SCHEMA_BYTES: usize = 4 << 20;
 const SUBJECT_BYTES: usize = 1024;
 /// No member and no transaction times out during the test.
-const TIMEOUT_MS: i32 = 900_000;
+const TIMEOUT_MS: i32 = 3_600_000;
 
 const WIDE_TOPIC: &str = "wide";
 const LARGE_TOPIC: &str = "large";
@@ -53,6 +53,9 @@ impl Amounts {
 
 pub(super) fn with_settings(options: Options) -> Options {
     let mut options = options.with_registry().property("group.initial.rebalance.delay.ms", 0);
+    for key in ["group.max.session.timeout.ms", "transaction.max.timeout.ms"] {
+        options = options.property(key, TIMEOUT_MS);
+    }
     for kind in ["consumer", "share", "streams"] {
         options = options.property(&format!("group.{kind}.max.session.timeout.ms"), TIMEOUT_MS);
         options = options.property(&format!("group.{kind}.session.timeout.ms"), TIMEOUT_MS);

@@ -75,12 +75,15 @@ fn a_large_batch_reaches_a_follower_with_a_lower_limit_of_requests_and_is_repair
     operate(&bootstrap, "topic create large -p 1 -r 2 -c retention.ms=-1");
     operate(&bootstrap, "reassign start --topic large:0 --replicas 1,2");
     eventually(|| if replicas(cluster.get(1), "large").0 == [1, 2] { Ok(()) } else { Err("not reordered".to_owned()) });
-    lead(cluster.get(1), &bootstrap, "large");
 
     let request = produce("large", batch(&vec![7; 65 << 20])).with_timeout_ms(60_000);
-    eventually(|| match Client::connect(&bootstrap).ask(9, &request).responses[0].partition_responses[0].error_code {
-        0 => Ok(()),
-        code => Err(format!("error {code}")),
+    eventually(|| {
+        // A stall can cost the first node its leadership, and only that node takes the request.
+        lead(cluster.get(1), &bootstrap, "large");
+        match Client::connect(&bootstrap).ask(9, &request).responses[0].partition_responses[0].error_code {
+            0 => Ok(()),
+            code => Err(format!("error {code}")),
+        }
     });
 
     let follower = cluster.node(2);
