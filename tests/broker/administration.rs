@@ -45,6 +45,35 @@ fn many_topics_never_hold_the_core() {
 }
 
 #[test]
+fn concurrent_appends_all_take_effect() {
+    const APPEND: i8 = 2;
+    let key = || StrBytes::from_static_str("leader.replication.throttled.replicas");
+    let name = || StrBytes::from_static_str("listed");
+    let broker = Broker::start(Options::default().cores(2));
+    let mut clients: Vec<Client> = (0..8).map(|_| Client::connect(broker.bootstrap())).collect();
+    assert_eq!(crate::records::create(&mut clients[0], "listed"), 0);
+
+    let items: Vec<String> = (0..clients.len()).map(|number| format!("0:{number}")).collect();
+    for (client, item) in clients.iter_mut().zip(&items) {
+        let append = AlterableConfig::default().with_name(key()).with_config_operation(APPEND);
+        let resource = AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name(name());
+        let resource = resource.with_configs(vec![append.with_value(Some(StrBytes::from_string(item.clone())))]);
+        assert!(client.request(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource])));
+    }
+    for client in &mut clients {
+        assert_eq!(client.response::<IncrementalAlterConfigsRequest>(1, PATIENCE).unwrap().responses[0].error_code, 0);
+    }
+
+    let resource = DescribeConfigsResource::default().with_resource_type(TOPIC).with_resource_name(name());
+    let request =
+        DescribeConfigsRequest::default().with_resources(vec![resource.with_configuration_keys(Some(vec![key()]))]);
+    let value = clients[0].ask(4, &request).results[0].configs[0].value.clone().unwrap();
+    let mut listed: Vec<&str> = value.split(',').collect();
+    listed.sort_unstable();
+    assert_eq!(listed, items);
+}
+
+#[test]
 #[ignore = "long form: .ci/full extremes"]
 fn administration_at_the_limits_never_holds_the_core() {
     administer_rules(100_000);

@@ -8,6 +8,9 @@ use thalweg_protocol::{ErrorCode, StrBytes, shorten};
 /// Bounds a message that a library has built from a client's text. The broker's own messages use `Quoted`.
 const MESSAGE_MAX_BYTES: usize = 1024;
 
+/// The code of a change of settings that another has overtaken.
+pub(crate) const SETTINGS_CHANGED: ErrorCode = ErrorCode::InvalidUpdateVersion;
+
 /// A Kafka error code and its message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refused {
@@ -63,6 +66,7 @@ impl From<ControllerError> for Refused {
             ControllerError::Rejected(Rejection::PartitionsChanged(_)) => ErrorCode::InvalidPartitions,
             ControllerError::Rejected(Rejection::NoReassignment) => ErrorCode::NoReassignmentInProgress,
             ControllerError::Rejected(Rejection::UnknownBroker(_)) => ErrorCode::InvalidReplicaAssignment,
+            ControllerError::Rejected(Rejection::SettingsChanged) => SETTINGS_CHANGED,
             ControllerError::NotController => ErrorCode::NotController,
             ControllerError::Exceeded(_) => ErrorCode::PolicyViolation,
             ControllerError::Unheard | ControllerError::Interrupted { .. } => ErrorCode::RequestTimedOut,

@@ -40,6 +40,7 @@ fn told(command: &Command, image: &ClusterImage) -> Option<String> {
             format!("settings of group {}: {}", Quoted(group), keys(set, unset))
         }
         Command::SetClientMetrics { name, .. } => format!("subscription {} to clients' metrics", Quoted(name)),
+        Command::IfUnchanged { change, .. } => told(change, image)?,
         Command::SetFeatures { levels } if !levels.is_empty() => format!("features: {levels:?}"),
         Command::SetNodeState { node_id, state } => format!("node {node_id}: {}", state.name()),
         Command::UnregisterBroker { node_id } => format!("node {node_id} unregistered"),

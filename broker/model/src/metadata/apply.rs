@@ -16,6 +16,10 @@ impl ClusterImage {
     /// Applies one command. The same commands in the same order give the same image on every node.
     pub fn apply(&mut self, command: Command) -> Result<Outcome, Rejection> {
         self.version += 1;
+        self.execute(command)
+    }
+
+    pub(super) fn execute(&mut self, command: Command) -> Result<Outcome, Rejection> {
         match command {
             Command::RegisterBroker { node_id, endpoints, rack, rpc, directory_id } => {
                 self.rehome_unfounded(node_id, directory_id);
@@ -183,6 +187,7 @@ impl ClusterImage {
                 self.release(&release);
                 Ok(Outcome::Done)
             }
+            Command::IfUnchanged { checksum, change } => self.apply_if_unchanged(checksum, *change),
             Command::AllocateProducerIds { count, .. } => {
                 let first = self.next_producer_id;
                 self.next_producer_id = first.saturating_add(count);

@@ -232,6 +232,11 @@ pub enum Command {
         spare: Vec<SparedItem>,
         release: Vec<SparedItem>,
     },
+    /// A change of settings that applies only if those still have this checksum. Requires cluster level 7.
+    IfUnchanged {
+        checksum: u32,
+        change: Box<Self>,
+    },
     /// Allocates the next block of producer ids.
     AllocateProducerIds {
         node_id: i32,
@@ -278,6 +283,8 @@ pub enum Rejection {
     Link(String),
     #[error("{0}")]
     Remote(String),
+    #[error("The settings changed while the request was in flight: try again.")]
+    SettingsChanged,
 }
 
 #[cfg(test)]

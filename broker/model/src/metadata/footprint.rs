@@ -64,6 +64,7 @@ impl ClusterImage {
                 let current = self.client_metrics.get(name.as_str());
                 growth_of_settings(current.map(|it| &**it), ITEM_BYTES + name.len(), set, unset)
             }
+            Command::IfUnchanged { change, .. } => self.growth_bytes(change),
             Command::ChangeSecurity { change } => self.growth_of_security(change),
             Command::ChangeLink { change } => self.growth_of_links(change),
             Command::RegisterBroker { .. }

@@ -22,6 +22,7 @@ mod remote;
 mod secrets;
 mod security;
 mod spared;
+mod unchanged;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -16,6 +16,7 @@ impl Command {
             Self::ChangeSecurity { change: SecurityChange::SetScramCredential { credential, .. } } => {
                 vec![&mut credential.stored_key, &mut credential.server_key]
             }
+            Self::IfUnchanged { change, .. } => change.secrets_mut(),
             _ => Vec::new(),
         }
     }

@@ -33,7 +33,11 @@ impl Change {
         let of_settings = |set: &BTreeMap<String, String>| {
             set.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() / SETTINGS_BYTES_PER_WEIGHT
         };
-        let of_contents = match &self.command {
+        let command = match &self.command {
+            Command::IfUnchanged { change, .. } => change.as_ref(),
+            command => command,
+        };
+        let of_contents = match command {
             Command::ChangeSecurity {
                 change: SecurityChange::CreateAcls { acls } | SecurityChange::DeleteAcls { acls },
             } => acls.len() * ACL_WEIGHT,

@@ -16,7 +16,7 @@ use thalweg_model::config::alter::{self, AlterError, Alteration, BrokerTarget, C
 use thalweg_model::config::describe::{self, Described, Wanted};
 use thalweg_model::config::loggers::{LevelChanges, alter_loggers, kafka_name};
 use thalweg_model::config::{Config, Overrides, client_metrics, group};
-use thalweg_model::metadata::{Command, Topic};
+use thalweg_model::metadata::{ClusterLevel, Command, Topic};
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -49,6 +49,7 @@ pub enum Resource {
 }
 
 /// The requested change to a resource.
+#[derive(Clone)]
 pub enum Wish {
     /// IncrementalAlterConfigs
     Alter(Vec<Alteration>),
@@ -147,8 +148,17 @@ pub fn describe(view: &View, resource: &Resource, wanted: Wanted<'_>) -> Vec<Des
     }
 }
 
+/// The circumstances of a request's planning.
+#[derive(Clone, Copy)]
+struct Mode {
+    validate_only: bool,
+    /// The image has every change that was acknowledged before the request arrived.
+    is_current: bool,
+}
+
 /// Validates a change, and returns its command if it needs one. Log levels change at once.
-fn plan(view: &View, resource: &Resource, wish: Wish, validate_only: bool) -> Result<Option<Command>, Refused> {
+fn plan(view: &View, resource: &Resource, wish: Wish, mode: Mode) -> Result<Option<Command>, Refused> {
+    let Mode { validate_only, is_current } = mode;
     let config = &view.config;
     let change = match resource {
         Resource::Topic(topic) => topic_change(topic, wish, config)?,
@@ -178,10 +188,15 @@ fn plan(view: &View, resource: &Resource, wish: Wish, validate_only: bool) -> Re
     for (key, reason) in &change.without_effect {
         tracing::warn!(client = %view.address, "{key} was set and has no effect: {reason}");
     }
-    if validate_only || (change.set.is_empty() && change.unset.is_empty()) {
+
+    let has_conditions = view.image.level >= ClusterLevel::SAFEGUARDS;
+    let is_empty = change.set.is_empty() && change.unset.is_empty();
+    // In an image that lags, a real change can look empty. The condition reveals that.
+    if validate_only || (is_empty && (is_current || !has_conditions)) {
         return Ok(None);
     }
-    Ok(Some(command(resource, config.node_id.0, change)))
+    let command = command(resource, config.node_id.0, change);
+    Ok(Some(if has_conditions { view.image.if_unchanged(command) } else { command }))
 }
 
 fn change_loggers(view: &View, wish: Wish, validate_only: bool) -> Result<(), Refused> {

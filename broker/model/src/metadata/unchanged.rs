@@ -1,0 +1,60 @@
+//! Makes a change of settings depend on the settings that it was computed from.
+//!
+//! Any node plans such a change, from its own image. Without the condition, one APPEND could overwrite another.
+
+use super::{ClusterImage, Command, Outcome, Rejection};
+use crate::config::Overrides;
+
+impl ClusterImage {
+    /// Wraps a change of settings, so that it is rejected if they differ from this image's by then. Requires cluster
+    /// level 7.
+    pub fn if_unchanged(&self, change: Command) -> Command {
+        Command::IfUnchanged { checksum: self.checksum_before(&change), change: Box::new(change) }
+    }
+
+    pub(super) fn apply_if_unchanged(&mut self, checksum: u32, change: Command) -> Result<Outcome, Rejection> {
+        if self.checksum_before(&change) == checksum { self.execute(change) } else { Err(Rejection::SettingsChanged) }
+    }
+
+    /// The checksum of the settings that a command changes.
+    fn checksum_before(&self, change: &Command) -> u32 {
+        let settings = match change {
+            Command::SetTopicConfigs { id, .. } => {
+                return self.topic_by_id(*id).map_or(0, |topic| checksum(&topic.configs_with_marks()));
+            }
+            Command::SetBrokerConfigs { node_id, .. } => self.broker_configs.get(node_id),
+            Command::SetGroupConfigs { group, .. } => self.group_configs.get(group.as_str()),
+            Command::SetClientMetrics { name, .. } => self.client_metrics.get(name.as_str()),
+            _ => None,
+        };
+        settings.map_or(0, |settings| checksum(settings))
+    }
+}
+
+/// Part of the log's format: see `docs/formats/controller-log.md`.
+fn checksum(settings: &Overrides) -> u32 {
+    let texts = settings.iter().flat_map(|(key, value)| [key, value]);
+    texts.fold(0, |sum, text| crc32c::crc32c_append(crc32c::crc32c_append(sum, text.as_bytes()), &[0xff]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn set(value: &str) -> Command {
+        let set = [("list".to_owned(), value.to_owned())].into();
+        Command::SetGroupConfigs { group: "group".to_owned(), set, unset: Vec::new() }
+    }
+
+    #[test]
+    fn only_the_first_of_two_changes_from_one_image_applies() {
+        let mut image = ClusterImage::default();
+        let [first, second] = ["a", "b"].map(|value| image.if_unchanged(set(value)));
+        let version = image.version;
+
+        assert_eq!(image.apply(first), Ok(Outcome::Done));
+        assert_eq!(image.apply(second), Err(Rejection::SettingsChanged));
+        assert_eq!(image.apply(image.if_unchanged(set("a,b"))), Ok(Outcome::Done));
+        assert_eq!(image.version, version + 3);
+    }
+}
