@@ -62,6 +62,15 @@ def test_an_abandoned_instances_deletion_does_not_set_its_successor_back(api, ka
     assert kafka.committed(abandoned.group, three) == 3
 
 
+@pytest.mark.parametrize(("reads", "position", "stored"), [(0, 2, 0), (1, 3, 3), (3, 1, 1)])
+def test_a_set_position_is_committed_once_the_partition_was_read(api, kafka, three, reads, position, stored):
+    with api.instance() as instance:
+        instance.tell("assignments", partitions=place(three))
+        instance.take(reads, max_bytes=1)
+        instance.tell("positions", offsets=place(three, offset=position))
+    assert kafka.committed(instance.group, three) == stored
+
+
 def test_a_commit_without_a_body_stores_a_set_position_and_no_other(api, kafka, three):
     with api.instance(settings=MANUAL_COMMITS) as instance:
         instance.tell("assignments", partitions=place(three))

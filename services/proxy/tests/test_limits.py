@@ -1,5 +1,6 @@
 """The manual's limits, and the metrics that show their use."""
 
+import os
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -141,6 +142,18 @@ def test_batches_that_a_worker_unpacks_come_whole_beside_light_ones(node, api):
         records = instance.take(9)
     values = [[record["value"] for record in records if record["topic"] == topic] for topic in [light, *heavy]]
     assert values == [[0, 1, 2]] + [[0, {"@omitted": 17 * MIB}, 2]] * 2
+
+
+def test_a_page_goes_on_with_a_batch_for_an_idle_worker(node, api):
+    light = api.new_topic()
+    heavy = api.new_topic(name=f"{light}-heavy")
+    text = os.urandom(10_000).hex()
+    api.fill(light, [0])
+    node.kafka.store(heavy, f'"{text}"'.encode(), codec="gzip")
+
+    with api.instance() as instance:
+        instance.tell("assignments", partitions=place(light) + place(heavy))
+        assert [record["value"] for record in ok(instance.poll())] == [0, text]
 
 
 def test_a_full_budget_does_not_look_like_the_end_of_a_topic():

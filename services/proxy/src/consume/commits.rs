@@ -1,7 +1,8 @@
 //! An instance's commits (ADR 0075).
 //!
 //! **Invariant:** an automatic commit stores progress, or a start that the group lacks. A position that was only looked
-//! up or set replaces no offset.
+//! up or set replaces no offset until the instance has read from that partition. After that a seek counts as progress,
+//! so records to which a client has gone back come to its successor too.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -163,7 +164,8 @@ impl State {
         Ok(())
     }
 
-    /// Leaves out the partitions in which an operator or another consumer has committed meanwhile.
+    /// Leaves out the partitions in which an operator or another consumer has committed meanwhile. A commit between
+    /// the read and the write is still overwritten, since OffsetCommit has no condition.
     async fn commit_unless_changed(&mut self, mut positions: Positions) -> Result<()> {
         if positions.is_empty() {
             return Ok(());

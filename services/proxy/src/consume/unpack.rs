@@ -63,11 +63,12 @@ impl Unpacker {
         if wish.is_light(partition) {
             return wish.unpack(partition);
         }
-        if wish.room.records == 0 || turn.is_none() && !wish.is_page_empty {
-            return Unpacked { records: Vec::new(), room: Room { records: 0, ..wish.room }, end: Ok(wish.from) };
-        }
         if turn.is_none() {
-            *turn = Some(Arc::clone(&self.turn).lock_owned().await);
+            let next = Arc::clone(&self.turn);
+            *turn = if wish.is_page_empty { Some(next.lock_owned().await) } else { next.try_lock_owned().ok() };
+        }
+        if wish.room.records == 0 || turn.is_none() {
+            return Unpacked { records: Vec::new(), room: Room { records: 0, ..wish.room }, end: Ok(wish.from) };
         }
 
         let response = Arc::clone(response);
