@@ -182,7 +182,8 @@ impl Config {
         Ok(Self { secret_keys: Arc::clone(&self.secret_keys), ..Self::build(layers, self.machine.clone())? })
     }
 
-    fn decrypted(&self, settings: &Overrides) -> Arc<Overrides> {
+    /// Stored dynamic settings, without the passwords whose key is missing.
+    pub fn decrypted(&self, settings: &Overrides) -> Arc<Overrides> {
         let reveal = |(name, text): (&String, &String)| {
             let value = if super::is_sensitive(name) { self.secret_keys.reveal(text)? } else { text.into() };
             Some((name.clone(), value.into_owned()))

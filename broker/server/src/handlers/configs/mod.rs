@@ -112,13 +112,10 @@ pub fn find(view: &View, needed: Operation, kind: i8, name: &str) -> Result<Reso
     }
 }
 
-/// The dynamic settings of a broker resource.
+/// The dynamic settings of a broker resource, from the image that a change's condition names. `view.config` can lag.
 fn dynamic(view: &View, target: BrokerTarget) -> Arc<Overrides> {
-    let layers = &view.config.layers;
-    match target {
-        BrokerTarget::This => Arc::clone(&layers.dynamic_broker),
-        BrokerTarget::Default => Arc::clone(&layers.dynamic_default),
-    }
+    let node_id = (target == BrokerTarget::This).then_some(view.config.node_id.0);
+    view.image.broker_configs.get(&node_id).map(|stored| view.config.decrypted(stored)).unwrap_or_default()
 }
 
 /// The dynamic settings of a group.
