@@ -14,11 +14,13 @@ use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
+use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use thalweg_protocol::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use thalweg_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterUserScramCredentialsRequest, BrokerId, CreateAclsRequest,
     CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeConfigsRequest,
-    DescribeUserScramCredentialsRequest, ElectLeadersRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
-    MetadataRequest, TopicName,
+    DescribeUserScramCredentialsRequest, ElectLeadersRequest, FindCoordinatorRequest, GroupId,
+    IncrementalAlterConfigsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, TopicName,
 };
 use thalweg_testkit::{Broker, Options};
 
@@ -40,8 +42,51 @@ fn many_rules_and_users_never_hold_the_core() {
 }
 
 #[test]
+fn many_concurrent_changes_of_one_setting_all_succeed() {
+    let broker = Broker::start(Options::default().cores(1));
+    let mut clients: Vec<Client> = (0..200).map(|_| Client::connect(broker.bootstrap())).collect();
+    assert_eq!(crate::records::create(&mut clients[0], "contended"), 0);
+
+    for (number, client) in clients.iter_mut().enumerate() {
+        let set = AlterableConfig::default().with_name(text("retention.ms".to_owned()));
+        let set = set.with_value(Some(text((1_000_000 + number).to_string())));
+        let resource = AlterConfigsResource::default().with_resource_type(TOPIC).with_configs(vec![set]);
+        let resources = vec![resource.with_resource_name(text("contended".to_owned()))];
+        assert!(client.request(1, &IncrementalAlterConfigsRequest::default().with_resources(resources)));
+    }
+    for client in &mut clients {
+        assert_eq!(client.response::<IncrementalAlterConfigsRequest>(1, PATIENCE).unwrap().responses[0].error_code, 0);
+    }
+}
+
+#[test]
 fn many_topics_never_hold_the_core() {
     administer_topics(1000);
+}
+
+#[test]
+fn a_long_deletion_of_offsets_succeeds_although_its_first_piece_ends_the_group() {
+    let group = || GroupId(StrBytes::from_static_str("ended"));
+    let broker = Broker::start(Options::default().cores(1));
+    let mut client = Client::connect(broker.bootstrap());
+    assert_eq!(crate::records::create(&mut client, &topic(0).0), 0);
+
+    let offset = OffsetCommitRequestPartition::default().with_committed_offset(5);
+    let committed = OffsetCommitRequestTopic::default().with_name(topic(0)).with_partitions(vec![offset]);
+    let commit = OffsetCommitRequest::default().with_group_id(group()).with_topics(vec![committed]);
+    let deadline = std::time::Instant::now() + PATIENCE;
+    while client.ask(8, &commit).topics[0].partitions[0].error_code != 0 {
+        assert!(std::time::Instant::now() < deadline, "no coordinator");
+        client.ask(3, &FindCoordinatorRequest::default().with_key(group().0));
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+
+    let partitions = (0..1500).map(|index| OffsetDeleteRequestPartition::default().with_partition_index(index));
+    let doomed = OffsetDeleteRequestTopic::default().with_name(topic(0)).with_partitions(partitions.collect());
+    let deleted = client.ask(0, &OffsetDeleteRequest::default().with_group_id(group()).with_topics(vec![doomed]));
+    assert_eq!(deleted.error_code, 0);
+    assert_eq!(deleted.topics[0].partitions.len(), 1500);
+    assert_eq!(deleted.topics[0].partitions[0].error_code, 0);
 }
 
 #[test]
@@ -71,6 +116,40 @@ fn concurrent_appends_all_take_effect() {
     let mut listed: Vec<&str> = value.split(',').collect();
     listed.sort_unstable();
     assert_eq!(listed, items);
+}
+
+/// A core takes new settings only after the replicas of earlier images.
+#[test]
+fn appends_to_a_brokers_setting_take_effect_while_replicas_are_created() {
+    const BROKER: i8 = 4;
+    const SET: i8 = 0;
+    const APPEND: i8 = 2;
+    let key = || StrBytes::from_static_str("log.cleanup.policy");
+    let change = |operation, value| {
+        let config = AlterableConfig::default().with_name(key()).with_config_operation(operation);
+        let configs = vec![config.with_value(Some(StrBytes::from_static_str(value)))];
+        let resource = AlterConfigsResource::default().with_resource_type(BROKER).with_configs(configs);
+        IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
+    };
+    let broker = Broker::start(Options::default().cores(1));
+    let [mut creator, mut first, mut second] = [(); 3].map(|()| Client::connect(broker.bootstrap()));
+    assert_eq!(first.ask(1, &change(SET, "")).responses[0].error_code, 0);
+
+    let wide = CreatableTopic::default().with_name(topic(0)).with_num_partitions(300).with_replication_factor(1);
+    assert!(creator.request(7, &CreateTopicsRequest::default().with_topics(vec![wide])));
+    for (client, item) in [(&mut first, "compact"), (&mut second, "delete")] {
+        std::thread::sleep(std::time::Duration::from_millis(40));
+        assert!(client.request(1, &change(APPEND, item)));
+    }
+    for client in [&mut first, &mut second] {
+        assert_eq!(client.response::<IncrementalAlterConfigsRequest>(1, PATIENCE).unwrap().responses[0].error_code, 0);
+    }
+
+    let resource = DescribeConfigsResource::default().with_resource_type(BROKER);
+    let request =
+        DescribeConfigsRequest::default().with_resources(vec![resource.with_configuration_keys(Some(vec![key()]))]);
+    let value = first.ask(4, &request).results[0].configs[0].value.clone().unwrap();
+    assert!(value.contains("compact") && value.contains("delete"), "{value:?}");
 }
 
 #[test]

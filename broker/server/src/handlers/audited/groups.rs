@@ -57,10 +57,13 @@ impl Audited for OffsetDeleteRequest {
             .topics
             .iter()
             .map(|topic| (&topic.name, topic.partitions.iter().map(|it| (it.partition_index, it.error_code))));
-        let codes = PartitionCodes::new(response.error_code, results);
+        // An error of the group concerns only the partitions that no earlier piece has answered.
+        let codes = PartitionCodes::new(0, results);
+        let is_unanswered = |code| response.error_code != 0 && code == ErrorCode::UnknownServerError.code();
         for topic in &self.topics {
             let entry = Entry::group("group.delete_offsets", &self.group_id).with("topic", topic.name.as_str());
-            let code = codes.of_topic(&topic.name);
+            let listed = codes.of_topic(&topic.name);
+            let code = |index| if is_unanswered(listed(index)) { response.error_code } else { listed(index) };
             let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
             let partitions = indexes.map(|index| (code(index), index.to_string()));
             audit_partitions(view, &entry, "partitions", partitions);
@@ -78,12 +81,13 @@ impl Audited for LeaveGroupRequest {
 
     fn audit(&self, response: &Self::Response, view: &View) {
         let entry = Entry::group("group.remove_member", &self.group_id);
-        if response.error_code != ErrorCode::None.code() {
-            return view.audit(entry.code(response.error_code));
-        }
+        // A long request can fail after its first members have left.
         for member in &response.members {
             let name = member.group_instance_id.as_ref().unwrap_or(&member.member_id);
             view.audit(entry.clone().with("member", name.as_str()).code(member.error_code));
+        }
+        if response.error_code != ErrorCode::None.code() {
+            view.audit(entry.code(response.error_code));
         }
     }
 }

@@ -47,5 +47,7 @@ async fn leave(context: &Context, request: LeaveGroupRequest) -> LeaveGroupRespo
     let group = request.group_id.0.clone();
     let asked =
         groups::ask(context, Operation::Read, &group, move |shard, caller, now| shard.leave(&request, caller, now));
-    asked.await.unwrap_or_else(|code| LeaveGroupResponse::default().with_error_code(code.code()))
+    let response = asked.await.unwrap_or_else(|code| LeaveGroupResponse::default().with_error_code(code.code()));
+    // After a failed write, the members' results do not hold.
+    if response.error_code == 0 { response } else { response.with_members(Vec::new()) }
 }

@@ -1,7 +1,7 @@
 //! OffsetDelete (KIP-496)
 //!
 //! Behaviour: a request of more than one [piece](crate::handlers::pieces) is written in several batches. An error of the
-//! group ends it, and the earlier pieces stay deleted.
+//! group ends it. The earlier pieces stay deleted, and the response lists them.
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -26,28 +26,33 @@ pub(crate) async fn handle(context: Context, mut request: OffsetDeleteRequest) -
     let mut topics = Vec::new();
     while let Some(piece) = pieces.next_piece().await {
         let response = if fits {
-            delete(&context, request.clone().with_topics(piece)).await
+            delete(&context, request.clone().with_topics(piece), !topics.is_empty()).await
         } else {
             OffsetDeleteResponse::default().with_error_code(ErrorCode::InvalidRequest.code())
         };
         if response.error_code != 0 {
-            context.discard((pieces, topics)).await;
-            return response;
+            context.discard(pieces).await;
+            return response.with_topics(topics);
         }
         pieces::append(&mut topics, response.topics);
     }
     OffsetDeleteResponse::default().with_topics(topics)
 }
 
-async fn delete(context: &Context, mut request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+async fn delete(context: &Context, mut request: OffsetDeleteRequest, is_later: bool) -> OffsetDeleteResponse {
     let group = request.group_id.0.clone();
     let image = context.core.image();
     if let Err(code) = context.check_group(Operation::Delete, &group) {
         return OffsetDeleteResponse::default().with_error_code(code.code());
     }
     let refused = take_refused(context, &mut request);
+    // A group ends with its last offset, which an earlier piece may have deleted.
+    let if_ended: Option<Vec<_>> = is_later.then(|| request.topics.iter().map(|topic| answer(topic, 0)).collect());
     match groups::tell(context, &group, move |shard, caller, now| shard.delete_offsets(&request, caller, now)).await {
         Ok(mut response) => {
+            if let Some(topics) = if_ended.filter(|_| response.error_code == ErrorCode::GroupIdNotFound.code()) {
+                response = OffsetDeleteResponse::default().with_topics(topics);
+            }
             for topic in &mut response.topics {
                 let known = image.topic(topic.name.0.as_str());
                 for partition in topic.partitions.iter_mut().filter(|partition| partition.error_code == 0) {
@@ -71,15 +76,16 @@ fn take_refused(context: &Context, request: &mut OffsetDeleteRequest) -> Vec<Off
     let mut refused = Vec::new();
     request.topics.retain(|topic| {
         let checked = context.check_topic(Operation::Read, &topic.name);
-        refused.extend(checked.err().map(|code| {
-            let partitions = topic.partitions.iter().map(|partition| {
-                OffsetDeleteResponsePartition::default()
-                    .with_partition_index(partition.partition_index)
-                    .with_error_code(code.code())
-            });
-            OffsetDeleteResponseTopic::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
-        }));
+        refused.extend(checked.err().map(|code| answer(topic, code.code())));
         checked.is_ok()
     });
     refused
+}
+
+/// The same result for each partition.
+fn answer(topic: &OffsetDeleteRequestTopic, code: i16) -> OffsetDeleteResponseTopic {
+    let partitions = topic.partitions.iter().map(|partition| {
+        OffsetDeleteResponsePartition::default().with_partition_index(partition.partition_index).with_error_code(code)
+    });
+    OffsetDeleteResponseTopic::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
 }
