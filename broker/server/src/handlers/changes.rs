@@ -143,5 +143,11 @@ impl Changes {
 /// Brings the image up to date, for a request that names a broker which may just have joined. If that fails, the
 /// request's validation reports the missing broker.
 pub async fn catch_up(core: &Core) {
-    let _ = propose::change(core, Command::nothing()).await;
+    let _ = make_current(core).await;
+}
+
+/// Brings every change that was acknowledged so far into the image. A revocation needs that before it is planned, or it
+/// could miss something and still succeed.
+pub async fn make_current(core: &Core) -> Result<(), Refused> {
+    propose::change(core, Command::nothing()).await.map(drop).map_err(Refused::from)
 }

@@ -10,6 +10,7 @@ use thalweg_model::security::{Principal, SecurityProtocol};
 use thalweg_protocol::error::ErrorCode;
 
 use crate::audit::Entry;
+use crate::handlers::changes::make_current;
 use crate::refused::Refused;
 use crate::request::Context;
 
@@ -43,6 +44,13 @@ impl Asking {
             return Err(ErrorCode::DelegationTokenAuthDisabled);
         }
         Ok(Self { principal: context.client.principal(), config })
+    }
+
+    /// Like [`Self::new`], before a change of a token's expiry. An image that lags would revive an expired token.
+    pub(super) async fn current(context: &Context) -> Result<Self, ErrorCode> {
+        let asking = Self::new(context)?;
+        make_current(&context.core).await.map_err(|refused| refused.code)?;
+        Ok(asking)
     }
 
     pub(super) fn settings(&self) -> Result<&TokenSettings, ErrorCode> {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use thalweg_model::limits::{ACL_SEARCH_STEPS_MAX, ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
 use thalweg_model::metadata::SecurityChange;
-use thalweg_model::security::acl::{Acl, AclFilter, permission};
+use thalweg_model::security::acl::{Acl, AclFilter, Operation, permission};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use thalweg_protocol::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
@@ -19,7 +19,7 @@ use thalweg_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k30_create_acls::{check_right, in_commands};
-use crate::handlers::changes::Changes;
+use crate::handlers::changes::{Changes, make_current};
 use crate::refused::Refused;
 use crate::request::{Context, OverBudget, View};
 
@@ -50,8 +50,10 @@ struct Plan {
 }
 
 pub(crate) async fn handle(context: Context, request: DeleteAclsRequest) -> DeleteAclsResponse {
+    let may_delete = context.is_allowed_to_cluster(Operation::Alter);
+    let current = if may_delete { make_current(&context.core).await } else { Ok(()) };
     let items = request.filters.len() * (1 + context.core.image().security.acls.len());
-    let search = context.compute(items, move |view| Search::run(view, &request.filters)).await;
+    let search = context.compute(items, move |view| Search::run(view, &request.filters, current)).await;
 
     context.expect_response(search.price_bytes).await;
     let (plan, changes) = context.compute(items, move |view| plan(view, search.by_filter)).await;
@@ -62,8 +64,8 @@ pub(crate) async fn handle(context: Context, request: DeleteAclsRequest) -> Dele
 }
 
 impl Search {
-    fn run(view: &View, filters: &[DeleteAclsFilter]) -> Self {
-        let allowed = check_right(view, filters.len());
+    fn run(view: &View, filters: &[DeleteAclsFilter], current: Result<(), Refused>) -> Self {
+        let allowed = check_right(view, filters.len()).and(current);
         let mut search = Self::default();
         for filter in filters {
             let found = allowed.clone().and_then(|()| search.find(view, &filter.into()));

@@ -28,7 +28,7 @@ async fn renew(context: &Context, request: &RenewDelegationTokenRequest) -> Resu
     if !delegation_tokens::is_client_known(context) {
         return Err(ErrorCode::DelegationTokenRequestNotAllowed);
     }
-    let asking = Asking::new(context)?;
+    let asking = Asking::current(context).await?;
     let now_ms = context.core.wall_clock().0;
     if asking.find(context, &request.hmac).await?.has_expired(now_ms) {
         return Err(ErrorCode::DelegationTokenExpired);

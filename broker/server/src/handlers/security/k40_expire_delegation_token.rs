@@ -27,7 +27,7 @@ async fn expire(context: &Context, request: &ExpireDelegationTokenRequest) -> Re
     if !delegation_tokens::is_client_known(context) {
         return Err(ErrorCode::DelegationTokenRequestNotAllowed);
     }
-    let token = Asking::new(context)?.find_own(context, &request.hmac).await?;
+    let token = Asking::current(context).await?.find_own(context, &request.hmac).await?;
     let now_ms = context.core.wall_clock().0;
     if request.expiry_time_period_ms < 0 {
         delegation_tokens::change(context, SecurityChange::DeleteToken { token_id: token.token_id }).await?;

@@ -21,7 +21,7 @@ use thalweg_protocol::scram::{self, Credential};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::handlers::capacity::Room;
-use crate::handlers::changes::Changes;
+use crate::handlers::changes::{Changes, make_current};
 use crate::refused::Refused;
 use crate::request::{Context, View};
 
@@ -36,10 +36,12 @@ pub(crate) async fn handle(
     context: Context,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
+    let may_delete = !request.deletions.is_empty() && context.is_allowed_to_cluster(Operation::Alter);
+    let current = if may_delete { make_current(&context.core).await } else { Ok(()) };
     // A deletion searches all tokens.
     let tokens = if request.deletions.is_empty() { 0 } else { context.core.image().security.tokens.len() };
     let items = request.deletions.len() + request.upsertions.len() + tokens;
-    let (mut results, changes) = context.compute(items, move |view| prepare(view, request)).await;
+    let (mut results, changes) = context.compute(items, move |view| prepare(view, request, current)).await;
 
     let fail = |slot: usize, refused: Refused| {
         if let Some(result) = results.get_mut(slot) {
@@ -51,10 +53,16 @@ pub(crate) async fn handle(
 }
 
 /// The result for each user unless its commit fails, and the commands.
-fn prepare(view: &View, request: AlterUserScramCredentialsRequest) -> (Vec<Altered>, Changes) {
+fn prepare(
+    view: &View,
+    request: AlterUserScramCredentialsRequest,
+    current: Result<(), Refused>,
+) -> (Vec<Altered>, Changes) {
     let security = &view.image.security;
     let planned = if view.check_cluster(Operation::Alter).is_err() {
         refuse_all(&request, ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed.")
+    } else if let Err(refused) = current {
+        refuse_all(&request, refused.code, &refused.message)
     } else {
         plan(security, request)
     };
