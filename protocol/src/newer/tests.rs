@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::messages::{self, ApiKey, GroupId, TopicName};
+use crate::shape::guard::{check_body, check_response};
 
 /// The APIs that are in this folder and, in older versions, in the crate.
 const SHARED: [ApiKey; 14] = [
@@ -96,7 +97,10 @@ proptest! {
         let version = versions[at % versions.len()];
         let bytes = Bytes::from(bytes);
         // The crate allocates what a length claims, so it gets only valid messages.
-        if let Ok((text, written)) = ours(api, version, &bytes, is_request) {
+        let check_shape = if is_request { check_body } else { check_response };
+        if check_shape(api as i16, version, &bytes).is_ok()
+            && let Ok((text, written)) = ours(api, version, &bytes, is_request)
+        {
             let theirs = theirs(api, version, &bytes, is_request);
             prop_assert!(theirs.is_ok(), "{:?} version {}: {} {:?}", api, version, text, theirs);
             let (their_text, their_bytes) = theirs.unwrap_or_default();

@@ -18,7 +18,7 @@ use thalweg_testkit::{Cluster, Options, eventually, operate};
 
 use crate::asker::string;
 use crate::records::{batch, fetch, name, produce};
-use crate::wire::Client;
+use crate::wire::{CORRELATION, Client, PATIENCE, Reply};
 
 const ID_BYTES: usize = 32_767;
 const SHARE_MEMBER_ID_BYTES: usize = 36;
@@ -130,7 +130,12 @@ fn ask<R: Request>(cluster: &Cluster, version: i16, request: &R, code: impl Fn(&
     eventually(|| {
         let mut errors = Vec::new();
         for node in &cluster.nodes {
-            let response = Client::connect(node.bootstrap()).ask(version, request);
+            let mut client = Client::connect(node.bootstrap());
+            assert!(client.request(version, request));
+            let Reply::Answer(answer) = client.reply_of_any_size(PATIENCE) else {
+                panic!("no answer to API {}", R::KEY)
+            };
+            let response = thalweg_client::frame::decode::<R>(answer, version, CORRELATION).unwrap();
             match ErrorCode::from_code(code(&response)).unwrap() {
                 ErrorCode::None => return Ok(response),
                 error if error.is_retriable() => errors.push(error),
