@@ -5,9 +5,6 @@ use uuid::Uuid;
 
 use crate::loss::{Consent, LossKind, Losses};
 
-/// The member id of a restore's OffsetCommit. It has no special meaning in a client's request.
-pub const RESTORING_MEMBER: &str = "thalweg-restore";
-
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StoreRequest {

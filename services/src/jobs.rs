@@ -1,8 +1,9 @@
 //! The work that services ask of their node's cores.
 
+use thalweg_coordinator::group::GroupReset;
 use thalweg_messages::link::{CutStep, Survey};
 use thalweg_model::metadata::Command;
-use thalweg_protocol::LeaderEpoch;
+use thalweg_protocol::{ErrorCode, LeaderEpoch};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::{OrderError, mirror, remote};
 use tokio::sync::oneshot;
@@ -20,5 +21,6 @@ pub enum Job {
     Submit { commands: Vec<Command>, reply: Reply<Result<()>> },
     Place { wanted: Vec<Placing>, reply: Reply<Vec<Result<Vec<Vec<i32>>, String>>> },
     Members { reply: Reply<Members> },
+    ResetGroup { reset: GroupReset, reply: Reply<Result<(), ErrorCode>> },
     Survey { step: CutStep, reply: Reply<Survey> },
 }

@@ -199,3 +199,18 @@ pub async fn create_dead_letter_queue(core: &Core, name: &str) -> Result<(), Ref
     core.audit(entry);
     Ok(())
 }
+
+/// Creates a coordinator's topic if it is not there yet.
+pub async fn ensure_internal(core: &Core, name: &str) -> Result<(), ErrorCode> {
+    let image = core.image();
+    if image.topic(name).is_some() {
+        return Ok(());
+    }
+    let topic = by_default(&core.shared.config, &mut Placer::new(core, &image), name)
+        .map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
+    match create(core, vec![topic]).await.pop() {
+        Some(Ok(_)) => Ok(()),
+        Some(Err(refused)) if refused.code == ErrorCode::TopicAlreadyExists => Ok(()),
+        _ => Err(ErrorCode::CoordinatorNotAvailable),
+    }
+}

@@ -9,15 +9,14 @@ use thalweg_client::driver::Client;
 use thalweg_client::offsets::Moment;
 use thalweg_client::{Brokers as _, To, check, text, topic_name};
 use thalweg_messages::link::{Cut, CutStep, LinkReply, LinkRequest, NodeRequest, Survey};
-use thalweg_messages::remote::RESTORING_MEMBER;
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, Command, Link};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Link};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::{self, OffsetCommitRequest, OffsetCommitResponse};
 use uuid::Uuid;
 
-use super::{Cluster, Error, GroupUse, Members, Placing, Result, TopicOffsets, groups, kafka, shares};
+use super::{Cluster, Error, GroupReset, GroupUse, Members, Placing, Result, TopicOffsets, groups, kafka, shares};
 use crate::tasks::spawn_local;
 use crate::{Broker, Job};
 
@@ -41,7 +40,7 @@ impl LocalCluster {
     }
 
     /// Returns false if the group refuses commits from outside.
-    async fn commit_as(&self, member: &str, group: &str, offsets: &TopicOffsets) -> Result<bool> {
+    async fn commit_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
         let metadata_max_bytes = self.settings().offset_metadata_max_bytes;
         let topics = offsets.iter().map(|(topic, offsets)| {
             let partitions = offsets.iter().map(|(index, at)| {
@@ -60,7 +59,6 @@ impl LocalCluster {
         });
         let request = OffsetCommitRequest::default()
             .with_group_id(messages::GroupId(text(group)))
-            .with_member_id(text(member))
             .with_generation_id_or_member_epoch(-1)
             .with_topics(topics.collect());
         let mut client = self.client.clone();
@@ -77,6 +75,16 @@ impl LocalCluster {
         }
         check(&format!("cannot commit the offsets of group `{group}`"), code)?;
         Ok(true)
+    }
+
+    /// The coordinators of 0.4.0 know only Kafka's requests.
+    async fn reset_empty_group(&self, reset: GroupReset) -> Result<()> {
+        let offsets: TopicOffsets = reset.topics.into_iter().map(|topic| (topic.name, topic.offsets)).collect();
+        if reset.is_share {
+            return shares::set_offsets(self.client.clone(), &reset.group, &offsets).await;
+        }
+        let is_stored = self.commit_offsets(&reset.group, &offsets).await?;
+        if is_stored { Ok(()) } else { Err(Error::Invalid("it has members".to_owned())) }
     }
 }
 
@@ -168,11 +176,22 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
     }
 
     async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
-        self.as_ref().commit_as("", group, offsets).await
+        self.as_ref().commit_offsets(group, offsets).await
     }
 
-    async fn restore_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
-        self.as_ref().commit_as(RESTORING_MEMBER, group, offsets).await
+    async fn reset_group(&self, reset: GroupReset) -> Result<()> {
+        if self.image().level < ClusterLevel::SAFEGUARDS {
+            return self.as_ref().reset_empty_group(reset).await;
+        }
+
+        let group = reset.group.clone();
+        let outcome = self.as_ref().broker.ask_cores(|reply| Job::ResetGroup { reset, reply }).await?;
+        outcome.map_err(|code| match code {
+            ErrorCode::GroupIdNotFound => Error::Invalid("a group of another kind has its name".to_owned()),
+            ErrorCode::UnsupportedVersion => Error::Invalid("share groups are switched off".to_owned()),
+            ErrorCode::InvalidGroupId | ErrorCode::GroupMaxSizeReached => Error::Invalid(code.name().to_owned()),
+            _ => Error::Unavailable(format!("cannot set the offsets of group `{group:.100}`: {}", code.name())),
+        })
     }
 
     async fn groups_in_use(&self, is_wanted: impl Fn(&str) -> bool) -> Result<BTreeMap<String, GroupUse>> {

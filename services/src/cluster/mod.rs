@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+pub use thalweg_coordinator::group::{GroupReset, TopicReset};
 use thalweg_messages::link::{Cut, CutStep, GroupOffset, Survey};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Link};
@@ -50,10 +51,10 @@ pub trait Cluster: Clone + 'static {
     /// Returns false if the group has members, which keep their own offsets.
     async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool>;
 
-    /// Like [`Self::commit`]. From cluster level 7 on, members that read only other topics are no obstacle.
-    async fn restore_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
-        self.commit(group, offsets).await
-    }
+    /// Sets a group's offsets and fences the members that read those topics (ADR 0078). Returns when both are durable.
+    /// Fails with [`Error::Invalid`] if a repetition is of no use. Below cluster level 7 the topics must exist, and a
+    /// group with members is refused.
+    async fn reset_group(&self, reset: GroupReset) -> Result<()>;
 
     /// Those of the wanted groups that exist. A cluster whose coordinators answer no admin requests has none.
     async fn groups_in_use(&self, _is_wanted: impl Fn(&str) -> bool) -> Result<BTreeMap<String, GroupUse>> {

@@ -11,6 +11,7 @@ pub mod share;
 pub mod transactions;
 
 use serde::{Deserialize, Serialize};
+use thalweg_coordinator::group::GroupReset;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_model::metadata::{Command, Generation, Outcome, Rejection, json};
 use thalweg_replica::replication::forgetting::{Contradiction, Runs};
@@ -41,6 +42,12 @@ pub enum Question {
     Vouch(Vouching),
     Mark(Marking),
     Share(ShareQuestion),
+    /// Set a group's offsets and fence its members. Sent to its coordinator, with the version of the sender's image.
+    /// Requires cluster level 7.
+    ResetGroup {
+        reset: GroupReset,
+        version: u64,
+    },
     /// Transfer the leadership of these partitions.
     Elect(Vec<Election>),
     /// Get the quorum state. Sent to the controller's leader.
@@ -137,6 +144,7 @@ impl Question {
             | Self::Vouch(_)
             | Self::Mark(_)
             | Self::Share(_)
+            | Self::ResetGroup { .. }
             | Self::Elect(_)
             | Self::Load(_)
             | Self::Ends(_)

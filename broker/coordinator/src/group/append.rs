@@ -12,13 +12,13 @@ use super::classic::static_member::Replaced;
 use super::classic::sync::Assigned;
 use super::classic::{CommittedOffset, Group};
 use super::consumer::{ConsumerRecord, Kind};
-use super::effect::{AppendToken, Effect, Errand, Reply};
+use super::effect::{AppendToken, Effect, Errand, Reply, replies};
 use super::offsets::fetch::ParkedFetch;
 use super::record::{GroupRecord, MemberRecord, OffsetKey, Record};
 use super::shard::GroupShard;
 use super::streams::StreamsRecord;
 use super::{ErrorCode, batch};
-use crate::{Guard, Now, append_error};
+use crate::{Guard, Now, ReplyTo, append_error};
 
 /// One record of a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,6 +39,8 @@ pub(crate) enum Change {
     Modern { group: StrBytes, kind: Kind, record: ConsumerRecord },
     /// A record of a streams group, already applied in memory.
     Streams { group: StrBytes, record: StreamsRecord },
+    /// A group begins or ceases to count as fenced, which is already applied in memory.
+    Fenced { group: StrBytes, is_fenced: bool },
 }
 
 impl Change {
@@ -85,6 +87,7 @@ impl Change {
             Self::Group { group, .. }
             | Self::GroupGone { group }
             | Self::ClassicEnds { group }
+            | Self::Fenced { group, .. }
             | Self::Modern { group, .. }
             | Self::Streams { group, .. } => group,
             Self::TransactionEnd { .. } => "",
@@ -99,6 +102,7 @@ impl Change {
             Self::GroupGone { group } | Self::ClassicEnds { group } => Record::Group(group.clone(), None),
             Self::Modern { group, kind, record } => Record::Modern(group.clone(), *kind, record.clone()),
             Self::Streams { group, record } => Record::Streams(group.clone(), record.clone()),
+            Self::Fenced { group, is_fenced } => Record::Fenced(group.clone(), *is_fenced),
             Self::TransactionEnd { .. } => unreachable!("the partition writes transaction markers"),
         }
     }
@@ -142,6 +146,20 @@ pub(crate) struct PendingAppend {
     fetches: Vec<ParkedFetch>,
     /// Responses that depend on this write.
     replies: Vec<Reply>,
+    resets: Vec<ParkedReset>,
+}
+
+impl PendingAppend {
+    const fn new(changes: Vec<Change>, completion: Completion) -> Self {
+        Self { changes, completion, fetches: Vec::new(), replies: Vec::new(), resets: Vec::new() }
+    }
+}
+
+/// A reset that waits for its writes. It fails if any write has failed since it began.
+#[derive(Debug)]
+pub(crate) struct ParkedReset {
+    pub(crate) token: ReplyTo<replies::Reset>,
+    pub(crate) failures_before: u64,
 }
 
 #[derive(Debug, Default)]
@@ -150,9 +168,15 @@ pub(crate) struct Appends {
     pending: BTreeMap<AppendToken, PendingAppend>,
     /// Writes that were rejected before they reached the log.
     refused: Vec<(PendingAppend, ErrorCode)>,
+    failures: u64,
 }
 
 impl Appends {
+    /// The number of writes that have failed or were rejected so far.
+    pub(crate) const fn failures(&self) -> u64 {
+        self.failures
+    }
+
     /// Starts a write of all `changes` in one batch. Returns `None` if the write is rejected. `completion` then runs
     /// with the error at the end of the current event.
     pub(crate) fn open(
@@ -178,7 +202,7 @@ impl Appends {
         let batch = batch::of_changes(producer, &changes, limits, now);
         // These can be large, and there is nothing to apply.
         changes.retain(|change| !matches!(change, Change::Group { .. }));
-        let pending = PendingAppend { changes, completion, fetches: Vec::new(), replies: Vec::new() };
+        let pending = PendingAppend::new(changes, completion);
         match batch {
             Ok(batch) => {
                 let token = self.begin(pending);
@@ -188,6 +212,7 @@ impl Appends {
                 })
             }
             Err(error) => {
+                self.failures += 1;
                 self.refused.push((pending, error));
                 None
             }
@@ -213,7 +238,7 @@ impl Appends {
     /// Starts the write of a transaction marker.
     pub(crate) fn open_end(&mut self, end: EndRequest, commit: bool, completion: Completion) -> Effect {
         let changes = vec![Change::TransactionEnd { producer: end.producer, commit }];
-        let token = self.begin(PendingAppend { changes, completion, fetches: Vec::new(), replies: Vec::new() });
+        let token = self.begin(PendingAppend::new(changes, completion));
         Effect::Errand(Errand::End { token, end, commit })
     }
 
@@ -266,6 +291,7 @@ impl GroupShard {
         debug_assert!(self.cx.appends.pending.first_key_value().is_none_or(|(first, _)| *first >= token));
         if let Some(pending) = self.cx.appends.pending.remove(&token) {
             let result = result.map_err(append_error);
+            self.cx.appends.failures += u64::from(result.is_err());
             if let (Completion::Part, Err(error)) = (&pending.completion, result) {
                 self.cx.appends.fail_last_part(error);
             }
@@ -279,6 +305,20 @@ impl GroupShard {
         while let Some((pending, error)) = self.cx.appends.refused.pop() {
             self.complete(pending, Err(append_error(error)));
         }
+    }
+
+    /// Responds to a reset after the newest write, which completes last.
+    pub(crate) fn answer_behind_writes(&mut self, reset: ParkedReset) {
+        match self.cx.appends.pending.last_entry() {
+            Some(mut newest) => newest.get_mut().resets.push(reset),
+            None => self.answer_reset(&reset, Ok(())),
+        }
+    }
+
+    fn answer_reset(&mut self, reset: &ParkedReset, last_write: Result<(), ErrorCode>) {
+        let has_failed = self.cx.appends.failures > reset.failures_before;
+        let all_writes = if has_failed { Err(ErrorCode::CoordinatorNotAvailable) } else { Ok(()) };
+        self.cx.reply(reset.token, last_write.and(all_writes));
     }
 
     /// Fails all in-flight writes after a loss of leadership.
@@ -319,6 +359,9 @@ impl GroupShard {
                 }
             }
         }
+        for reset in &pending.resets {
+            self.answer_reset(reset, result);
+        }
         // Parked requests wait for this write only because it follows all earlier ones. An error specific to this write
         // does not fail them.
         let of_all = [ErrorCode::NotCoordinator, ErrorCode::CoordinatorNotAvailable];
@@ -355,7 +398,7 @@ impl GroupShard {
     fn settle(&mut self, change: Change, durable: bool) {
         let order = self.next_order();
         match change {
-            Change::Group { .. } => {}
+            Change::Group { .. } | Change::Fenced { .. } => {}
             Change::Offset { key, value } => {
                 let (group, _) = self.group_and_context(&key.group);
                 if let Some(group) = group {

@@ -9,6 +9,9 @@ use super::record::Record;
 use super::{ErrorCode, record_codec};
 use crate::batch::{self, TOMBSTONE_BYTES};
 
+/// The size of an offset's value besides its metadata, at most.
+const OFFSET_VALUE_BYTES: usize = 64;
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchLimits {
     /// For the records that hold a client's input.
@@ -47,9 +50,9 @@ fn largest_input(change: &Change) -> Record {
     record
 }
 
-/// Divides tombstones into parts of about `size_bytes`. The records of a group other than its offsets stay together,
-/// because the group cannot be loaded from some of them.
-pub(crate) fn split_removals(changes: Vec<Change>, size_bytes: usize) -> Vec<Vec<Change>> {
+/// Divides offsets and tombstones into parts of about `size_bytes`. The records of a group other than its offsets stay
+/// together, because the group cannot be loaded from some of them.
+pub(crate) fn split(changes: Vec<Change>, size_bytes: usize) -> Vec<Vec<Change>> {
     let mut parts = Vec::new();
     let mut part: Vec<Change> = Vec::new();
     let mut part_bytes = 0;
@@ -62,8 +65,8 @@ pub(crate) fn split_removals(changes: Vec<Change>, size_bytes: usize) -> Vec<Vec
         }
 
         part_bytes += TOMBSTONE_BYTES + change.group().len();
-        if let Change::Offset { key, .. } = &change {
-            part_bytes += key.topic.len();
+        if let Change::Offset { key, value } = &change {
+            part_bytes += key.topic.len() + value.as_ref().map_or(0, |value| OFFSET_VALUE_BYTES + value.metadata.len());
         }
         part.push(change);
     }

@@ -155,7 +155,7 @@ impl Context {
 
     /// Writes tombstones in as many batches as they need. `completion` fails if any of them fails.
     pub(crate) fn append_removals(&mut self, changes: Vec<super::append::Change>, mut completion: Completion) {
-        let mut parts = batch::split_removals(changes, self.config.batch_size_max_bytes);
+        let mut parts = batch::split(changes, self.config.batch_size_max_bytes);
         let Some(last) = parts.pop() else { return };
 
         for part in parts {

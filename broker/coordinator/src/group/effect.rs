@@ -68,6 +68,7 @@ declare_replies! {
         ShareHeartbeat(Box<ShareBeat>),
         /// The error code of an update to a share group's state partition metadata.
         ShareKept(i16),
+        Reset(Result<(), ErrorCode>),
         StreamsHeartbeat(Box<StreamsBeat>),
         StreamsDescription(StreamsGroupTopologyDescriptionUpdateResponse),
     }
@@ -148,6 +149,7 @@ impl Response {
                 let response = ShareGroupHeartbeatResponse::default().with_error_code(code);
                 **beat = ShareBeat { response, begins: Vec::new(), added: Vec::new() };
             }
+            Self::Reset(result) => *result = Err(error),
             Self::ShareKept(kept) => *kept = code,
             Self::StreamsHeartbeat(beat) => {
                 let response = StreamsGroupHeartbeatResponse::default().with_error_code(code);

@@ -79,6 +79,8 @@ impl GroupShard {
                 group.note_epoch(record.begins_epoch(), at);
                 group.streams.replay(&record);
             }
+            Record::Fenced(id, true) => drop(self.fenced.insert(id)),
+            Record::Fenced(id, false) => drop(self.fenced.remove(&id)),
             Record::Other(_) => {}
         }
     }
@@ -104,6 +106,9 @@ impl GroupShard {
             group.weigh(0, &self.cx.memory);
         }
         self.watch_consumers();
+        for id in self.fenced.clone() {
+            self.schedule_end_of_fence(&id);
+        }
         self.cx.timers.note_restored();
         self.schedule_expiry();
         self.finish()
@@ -122,6 +127,7 @@ impl GroupShard {
             }
         }
         self.transactions.clear();
+        self.fenced.clear();
         self.cx.timers.clear();
         self.expiry_at = None;
         let mut effects = self.finish();

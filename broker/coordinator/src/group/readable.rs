@@ -34,6 +34,7 @@ pub fn readable(key: &[u8], value: Option<&[u8]>) -> Option<Readable> {
         Record::Group(group, record) => of_group("group", &group, record.as_ref().map(classic)),
         Record::Modern(group, _, record) => of_consumers(&group, record),
         Record::Streams(group, record) => of_streams(&group, record),
+        Record::Fenced(group, is_fenced) => of_group("fence", &group, is_fenced.then(|| json!({}))),
         Record::Other(_) => return None,
     })
 }

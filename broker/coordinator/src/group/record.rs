@@ -49,6 +49,8 @@ pub(crate) enum Record {
     Modern(StrBytes, Kind, ConsumerRecord),
     /// A record of a streams group (KIP-1071).
     Streams(StrBytes, StreamsRecord),
+    /// Whether the group's members were fenced recently. `false` is a tombstone.
+    Fenced(StrBytes, bool),
     /// A record with an unknown key version.
     Other(i16),
 }

@@ -6,6 +6,8 @@
 //!
 //! Versions read: offset keys 0 and 1, offset values 0 to 4, group key 2 and group values 0 to 3. Group value 4 is in
 //! Kafka's schemas, but no release writes it.
+//!
+//! Keys from version 1000 on are Thalweg's own. Kafka's tools skip them.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_protocol::{LeaderEpoch, TimestampMs};
@@ -30,6 +32,8 @@ const OFFSET_VALUE_VERSION_FLEXIBLE: i16 = 4;
 const TAG_TOPIC_ID: u64 = 0;
 const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_VALUE_VERSION: i16 = 3;
+const FENCED_KEY_VERSION: i16 = 1000;
+const OWN_VALUE_VERSION: i16 = 0;
 
 /// Key and value of `record`.
 pub(crate) fn encode(record: &Record) -> Result<(Bytes, Option<Bytes>), CodecError> {
@@ -50,6 +54,11 @@ pub(crate) fn encode(record: &Record) -> Result<(Bytes, Option<Bytes>), CodecErr
         Record::Modern(group, Kind::Consumer, record) => consumer::codec::encode(group, record),
         Record::Modern(group, Kind::Share, record) => share::codec::encode(group, record),
         Record::Streams(group, record) => streams::codec::encode(group, record),
+        Record::Fenced(group, is_fenced) => {
+            key.put_i16(FENCED_KEY_VERSION);
+            put_string(&mut key, "group", group)?;
+            Ok((key.freeze(), is_fenced.then(|| Bytes::copy_from_slice(&OWN_VALUE_VERSION.to_be_bytes()))))
+        }
         Record::Other(version) => Err(CodecError::Version(*version)),
     }
 }
@@ -118,6 +127,7 @@ pub(crate) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, Cod
             Ok(Record::Offset(of, value.map(decode_offset).transpose()?))
         }
         GROUP_KEY_VERSION => Ok(Record::Group(text(&mut key, "group")?, value.map(decode_group).transpose()?)),
+        FENCED_KEY_VERSION => Ok(Record::Fenced(text(&mut key, "group")?, value.is_some())),
         other => decode_newer(other, &mut key, value),
     }
 }

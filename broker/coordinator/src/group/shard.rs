@@ -1,5 +1,6 @@
 //! [`GroupShard`]: all groups of one partition of `__consumer_offsets`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use indexmap::IndexMap;
@@ -27,6 +28,8 @@ pub struct GroupShard {
     pub(crate) cx: Context,
     /// Groups for which open transactions have committed offsets.
     pub(crate) transactions: GroupsOfTransactions,
+    /// The groups whose members were [fenced](super::fence) recently. They may have been deleted since.
+    pub(crate) fenced: BTreeSet<StrBytes>,
     /// The log position of the last durable change.
     order: LogOrder,
     /// The time of the next check for expired offsets.
@@ -50,6 +53,7 @@ impl GroupShard {
             groups: IndexMap::new(),
             cx: Context::new(config, seed),
             transactions: GroupsOfTransactions::default(),
+            fenced: BTreeSet::new(),
             order: LogOrder::default(),
             expiry_at: None,
             expiry_left: None,
@@ -68,9 +72,11 @@ impl GroupShard {
         self.cx.config = config;
     }
 
-    /// Applies a newer cluster image.
+    /// Applies a cluster image, unless the shard has a later one.
     pub fn set_image(&mut self, image: Arc<ClusterImage>) {
-        self.cx.cluster = Cluster::new(image, self.cx.config.bounds.clone());
+        if image.version >= self.cx.cluster.image().version {
+            self.cx.cluster = Cluster::new(image, self.cx.config.bounds.clone());
+        }
     }
 
     /// Whether the shard is loaded and serves requests.
@@ -95,6 +101,9 @@ impl GroupShard {
     pub fn tick(&mut self, now: Now) -> Vec<Effect> {
         self.begin(now);
         while let Some(TimerKey { group: id, timer }) = self.cx.timers.pop_due(now.monotonic) {
+            if timer == GroupTimer::Fenced {
+                self.end_fence(&id);
+            }
             let (group, cx) = self.group_and_context(&id);
             let Some(group) = group else { continue };
             match timer {
@@ -106,6 +115,7 @@ impl GroupShard {
                 GroupTimer::Session(member) if group.modern.current().is_some() => self.fence_consumer(&id, &member),
                 GroupTimer::MemberJoin(member) | GroupTimer::MemberSync(member) => self.fence_consumer(&id, &member),
                 GroupTimer::Revocation(member) => self.on_revocation_timeout(&id, &member),
+                GroupTimer::Fenced => {}
                 GroupTimer::Join => group.on_join_timeout(cx),
                 GroupTimer::Sync => group.on_sync_timeout(cx),
                 GroupTimer::Session(member) => group.on_session_timeout(&member, cx),

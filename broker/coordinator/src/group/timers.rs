@@ -24,6 +24,8 @@ pub(crate) enum GroupTimer {
     MemberSync(StrBytes),
     /// The end of a streams group's initial rebalance delay.
     StreamsDelay,
+    /// The end of the time in which the group counts as fenced.
+    Fenced,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -4,6 +4,7 @@ mod dead_letters;
 mod groups;
 pub mod locate;
 mod markers;
+pub mod resets;
 mod shards;
 mod share;
 mod share_peers;

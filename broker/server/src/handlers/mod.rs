@@ -7,7 +7,6 @@ pub mod changes;
 pub mod clients;
 pub mod cluster;
 pub mod configs;
-pub mod coordinators;
 pub mod fetch;
 pub mod groups;
 pub mod listing;

@@ -12,6 +12,7 @@ use thalweg_model::metadata::{ClusterLevel, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 
+use crate::coordination::resets;
 use crate::cores::Core;
 
 impl Core {
@@ -36,6 +37,10 @@ impl Core {
             Question::Vouch(vouching) => Reply::Codes(self.vouch(vouching).await),
             Question::Mark(marking) => Reply::Codes(self.mark(marking).await),
             Question::Share(question) => Reply::Share(self.answer_of_shares(question).await),
+            Question::ResetGroup { reset, version } => {
+                let outcome = resets::reset_here(&self, reset, version).await;
+                Reply::Codes(vec![outcome.err().map_or(0, |code| code.code())])
+            }
             Question::Elect(elections) => {
                 Reply::Codes(elections::elect(&self, elections).await.iter().map(|code| code.code()).collect())
             }

@@ -20,6 +20,7 @@ use thalweg_service::Job;
 use thalweg_service::cluster::{Error, Members, Placing};
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use crate::coordination::resets;
 use crate::cores::Core;
 use crate::creation;
 
@@ -56,6 +57,13 @@ async fn run_jobs(core: Core, mut jobs: UnboundedReceiver<Job>) {
             Job::Survey { step, reply } => {
                 let core = core.clone();
                 spawn(async move { drop(reply.send(survey(&core, step).await)) }).detach();
+            }
+            Job::ResetGroup { reset, reply } => {
+                let core = core.clone();
+                spawn(async move {
+                    let _ended = reply.send(resets::reset_group(&core, reset).await);
+                })
+                .detach();
             }
             Job::Place { wanted, reply } => drop(reply.send(place(&core, &wanted))),
             Job::Members { reply } => {

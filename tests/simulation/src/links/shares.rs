@@ -5,7 +5,7 @@ use thalweg_link::{Error, Result};
 use thalweg_messages::link::GroupOffset;
 use thalweg_protocol::StrBytes;
 use thalweg_replica::replication::ReplicaHost as _;
-use thalweg_service::cluster::{Cluster as _, TopicOffsets};
+use thalweg_service::cluster::{Cluster as _, GroupReset, TopicOffsets, TopicReset};
 
 use super::READ_TOPIC_ID;
 use super::site::{SimSite, leader_of};
@@ -40,8 +40,13 @@ fn offsets_on(core: &SimCore, group: &str) -> Option<TopicOffsets> {
 }
 
 pub(super) async fn set_offsets(site: &SimSite, group: &str, offsets: &TopicOffsets) -> Result<()> {
-    for (name, starts) in offsets {
-        let topic = site.image().topic(name).ok_or_else(unanswered)?.id;
+    reset(site, &GroupReset::new(&site.image(), group, true, offsets)).await
+}
+
+pub(super) async fn reset(site: &SimSite, reset: &GroupReset) -> Result<()> {
+    let group = reset.group.as_str();
+    for TopicReset { id, offsets: starts, .. } in &reset.topics {
+        let topic = *id;
         if topic == READ_TOPIC_ID && group == sharer::group_of(site.site) {
             return Err(Error::Invalid("the group has members".to_owned()));
         }

@@ -22,7 +22,7 @@ use thalweg_replica::partition::{Produced, Sent};
 use thalweg_replica::replication::cut::{CutHost, survey};
 use thalweg_replica::replication::{ReplicaHost as _, mirror};
 use thalweg_replica::shards::Hosted;
-use thalweg_service::cluster::{Cluster, Members, Placing, TopicOffsets};
+use thalweg_service::cluster::{Cluster, GroupReset, Members, Placing, TopicOffsets};
 use uuid::Uuid;
 
 use super::operator::{READER, application_ids};
@@ -269,6 +269,28 @@ impl Cluster for SimSite {
 
     async fn set_share_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<()> {
         shares::set_offsets(self, group, offsets).await
+    }
+
+    async fn reset_group(&self, reset: GroupReset) -> Result<()> {
+        if reset.is_share {
+            return shares::reset(self, &reset).await;
+        }
+        // The other groups are in use at both sites, by clients that commit without a membership.
+        if !reset.group.starts_with("linked-") && reset.group != READER {
+            return Err(Error::Invalid("it is in use".to_owned()));
+        }
+
+        let version = self.image().version;
+        let work = move |core: SimCore, _| async move {
+            let image = core.metadata();
+            let group = core.internal(OFFSETS_TOPIC).filter(|_| image.version >= version).ok_or_else(unanswered)?;
+            let asked = core.ask(&core.shards.groups, group, move |shard, token, now| {
+                shard.set_image(image);
+                shard.reset(&reset, token, now)
+            });
+            asked.ok_or_else(unanswered)?.await.ok().and_then(Result::ok).ok_or_else(unanswered)
+        };
+        self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
     }
 
     async fn is_empty(&self, _: &str) -> Result<bool> {

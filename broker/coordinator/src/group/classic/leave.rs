@@ -95,7 +95,7 @@ impl Group {
         Ok(())
     }
 
-    fn dismiss(&mut self, member: &StrBytes, cx: &mut Context) {
+    pub(crate) fn dismiss(&mut self, member: &StrBytes, cx: &mut Context) {
         self.fail_join(member, MEMBER_ID_NONE, ErrorCode::UnknownMemberId, cx);
         self.fail_sync(member, ErrorCode::UnknownMemberId, cx);
         self.remove_member(member, cx);

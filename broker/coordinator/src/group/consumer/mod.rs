@@ -35,7 +35,6 @@ mod tests;
 mod topics;
 pub(crate) mod words;
 
-pub use self::regex::TopicRegex;
 pub use self::regex::resolve::{RegexMatches, RegexSearch};
 pub(crate) use advance::{is_over, may_assign, update_epoch};
 pub use assignor::Assignor;

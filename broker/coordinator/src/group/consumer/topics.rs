@@ -29,6 +29,10 @@ impl Cluster {
         Self { image, bounds }
     }
 
+    pub(crate) fn image(&self) -> Arc<ClusterImage> {
+        Arc::clone(&self.image)
+    }
+
     /// Increases whenever a topic is created, expanded or deleted.
     pub(crate) fn topics_version(&self) -> u64 {
         self.image.topics_version

@@ -18,19 +18,13 @@ use crate::group::effect::{Effect, replies};
 use crate::group::limits::{GROUPS_MAX, STRING_LENGTH_MAX, TOPIC_NAME_LENGTH_MAX};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
-use crate::group::{ErrorCode, wire};
+use crate::group::{ErrorCode, batch, wire};
 
 /// From this version on an unknown group gets GROUP_ID_NOT_FOUND.
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
 
 /// Versions 2 to 4 carry a retention time. This value selects the broker's default.
 const RETENTION_DEFAULT: i64 = -1;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Committer {
-    Client,
-    Restore,
-}
 
 impl GroupShard {
     /// Stores offsets and responds once they are durable. The handler has removed unknown topics. It has also filled in
@@ -41,28 +35,8 @@ impl GroupShard {
         caller: &Caller<replies::OffsetCommit>,
         now: Now,
     ) -> Vec<Effect> {
-        self.commit_as(Committer::Client, request, caller, now)
-    }
-
-    /// Like [`Self::commit`] from a tool, but the group may have members if none of them subscribes to these topics.
-    pub fn restore_offsets(
-        &mut self,
-        request: &OffsetCommitRequest,
-        caller: &Caller<replies::OffsetCommit>,
-        now: Now,
-    ) -> Vec<Effect> {
-        self.commit_as(Committer::Restore, request, caller, now)
-    }
-
-    fn commit_as(
-        &mut self,
-        committer: Committer,
-        request: &OffsetCommitRequest,
-        caller: &Caller<replies::OffsetCommit>,
-        now: Now,
-    ) -> Vec<Effect> {
         self.begin(now);
-        if let Err(error) = self.try_commit(committer, request, caller) {
+        if let Err(error) = self.try_commit(request, caller) {
             self.cx.reply(caller.token, wire::commit_error(request, error));
         }
         self.take_stock(&request.group_id);
@@ -71,7 +45,6 @@ impl GroupShard {
 
     fn try_commit(
         &mut self,
-        committer: Committer,
         request: &OffsetCommitRequest,
         caller: &Caller<replies::OffsetCommit>,
     ) -> Result<(), ErrorCode> {
@@ -80,16 +53,15 @@ impl GroupShard {
             return Err(ErrorCode::InvalidGroupId);
         }
         self.check_serving()?;
+        if request.member_id.as_str() != RENEWING_MEMBER {
+            self.check_not_fenced(&request.group_id, &request.member_id, request.generation_id_or_member_epoch)?;
+        }
         self.group_for_commit(request, caller.version)?;
         let (group, cx) = self.group_and_context(&request.group_id);
         let group = group.ok_or(ErrorCode::UnknownMemberId)?;
-        match group.check_commit(request, caller.version) {
-            Ok(()) if matches!(group.state(), GroupState::Stable | GroupState::PreparingRebalance) => {
-                group.keep_session(&request.member_id, cx);
-            }
-            // No member has a position in these topics that it could commit over the restored one.
-            Err(ErrorCode::UnknownMemberId) if committer == Committer::Restore && !group.reads_any_of(request) => {}
-            checked => checked?,
+        group.check_commit(request, caller.version)?;
+        if matches!(group.state(), GroupState::Stable | GroupState::PreparingRebalance) {
+            group.keep_session(&request.member_id, cx);
         }
         if request.member_id.as_str() == RENEWING_MEMBER {
             let unchanged = group.unchanged_part_of(request);
@@ -118,10 +90,6 @@ impl GroupShard {
 }
 
 impl Group {
-    fn reads_any_of(&self, request: &OffsetCommitRequest) -> bool {
-        request.topics.iter().any(|topic| self.is_subscribed_to(&topic.name))
-    }
-
     /// A renewal must not undo a commit that its sender has not seen, such as a reset.
     fn unchanged_part_of(&self, renewal: &OffsetCommitRequest) -> OffsetCommitRequest {
         let mut unchanged = renewal.clone();
@@ -244,6 +212,15 @@ impl Group {
             cx.append(changes, completion);
         } else {
             cx.append_removals(changes, completion);
+        }
+    }
+
+    /// Writes offsets that the coordinator has chosen, in as many batches as they need.
+    pub(crate) fn write_apart(&mut self, changes: Vec<Change>, cx: &mut Context) {
+        // A part can exceed its size by one offset.
+        let parts = batch::split(changes, cx.config.batch_size_max_bytes / 2);
+        for part in parts.into_iter().filter(|part| !part.is_empty()) {
+            self.write(part, Completion::Nothing, cx);
         }
     }
 

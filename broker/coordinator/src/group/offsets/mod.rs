@@ -5,6 +5,7 @@ pub(super) mod delete;
 pub(super) mod expiry;
 pub(super) mod fetch;
 pub(super) mod pending;
+pub(super) mod reset;
 pub(super) mod txn_commit;
 
 use std::collections::BTreeMap;

@@ -56,6 +56,7 @@ impl GroupShard {
             return Err(ErrorCode::InvalidGroupId);
         }
         self.check_serving()?;
+        self.check_not_fenced(&request.group_id, &request.member_id, request.generation_id_or_member_epoch)?;
         if !self.groups.contains_key(&*request.group_id) {
             if request.generation_id_or_member_epoch >= 0 {
                 let knows = caller.version >= EXACT_ERRORS_VERSION;

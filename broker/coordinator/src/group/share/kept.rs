@@ -14,8 +14,11 @@ use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::{Caller, own};
 use crate::group::classic::Group;
-use crate::group::consumer::{ConsumerGroup, ConsumerRecord, Draft, KeptTopic, KeptTopics, Opened, Refusal, Terms};
+use crate::group::consumer::{
+    Cluster, ConsumerGroup, ConsumerRecord, Draft, KeptTopic, KeptTopics, Opened, Refusal, Terms,
+};
 use crate::group::effect::{Effect, replies};
+use crate::group::offsets::reset::TopicReset;
 use crate::group::shard::GroupShard;
 
 /// `group.share.initialize.retry.interval.ms`
@@ -78,6 +81,26 @@ fn named(name: &str) -> KeptTopic {
     KeptTopic { name: own(name), ..KeptTopic::default() }
 }
 
+/// Marks all partitions of a topic that is new to the group as initializing.
+fn introduce(kept: &mut KeptTopics, id: Uuid, name: &str, cluster: &Cluster) {
+    if let Some(topic) = cluster.topic(name)
+        && !is_known(kept, id)
+    {
+        let partitions = (0..).take(topic.partitions.len()).collect();
+        kept.initializing.insert(id, KeptTopic { name: own(name), partitions });
+    }
+}
+
+fn note_initialized(kept: &mut KeptTopics, (id, index): (Uuid, i32), name: &str) {
+    kept.initialized.entry(id).or_insert_with(|| named(name)).partitions.insert(index);
+
+    let Some(topic) = kept.initializing.get_mut(&id) else { return };
+    topic.partitions.remove(&index);
+    if topic.partitions.is_empty() {
+        kept.initializing.remove(&id);
+    }
+}
+
 impl GroupShard {
     /// Records that the share coordinator initialized these partitions. Responds once the record is durable. With
     /// `create`, an operator has set their offsets: a missing group is created, and the other partitions of a topic
@@ -95,18 +118,29 @@ impl GroupShard {
             for (id, index) in partitions {
                 // The state of a deleted topic is dropped anyway.
                 let Some(name) = cluster.name_of(*id) else { continue };
-                if create && !is_known(kept, *id) {
-                    let count = cluster.topic(name).map_or(0, |topic| topic.partitions.len());
-                    kept.initializing
-                        .insert(*id, KeptTopic { name: own(name), partitions: (0..).take(count).collect() });
+                if create {
+                    introduce(kept, *id, name, &cluster);
                 }
-                kept.initialized.entry(*id).or_insert_with(|| named(name)).partitions.insert(*index);
-                if let Some(topic) = kept.initializing.get_mut(id) {
-                    topic.partitions.remove(index);
+                note_initialized(kept, (*id, *index), name);
+            }
+        })
+    }
+
+    /// Like [`Self::share_begun`] with `create`, for topics that may not exist yet.
+    pub(crate) fn note_share_reset(&mut self, group: &str, topics: &[&TopicReset]) -> Result<(), Refusal> {
+        if topics.iter().all(|topic| topic.offsets.is_empty()) {
+            return Ok(());
+        }
+        let opened = self.kept_changed(group, true, |kept| {
+            for topic in topics {
+                for index in topic.offsets.keys() {
+                    introduce(kept, topic.id, &topic.name, &self.cx.cluster);
+                    note_initialized(kept, (topic.id, *index), &topic.name);
                 }
             }
-            kept.initializing.retain(|_, topic| !topic.partitions.is_empty());
-        })
+        })?;
+        self.commit_records(group, opened, None);
+        Ok(())
     }
 
     /// Records that the share coordinator deleted the group's state for a topic.

@@ -61,6 +61,17 @@ impl GroupShard {
         self.commit_streams(id, opened, reply);
     }
 
+    /// Removes several members in one write.
+    pub(crate) fn dismiss_streams_members(&mut self, id: &str, members: &[StrBytes]) {
+        let Some((last, others)) = members.split_last() else { return };
+        let Ok(mut opened) = self.open_streams_group(id, false) else { return };
+        for member in others {
+            opened.draft.forget_member(member);
+            self.cancel_member(id, member);
+        }
+        self.dismiss_streams(id, opened, last, None);
+    }
+
     /// Removes a member that missed its session timeout or another deadline.
     pub(crate) fn fence_streams(&mut self, id: &str, member: &StrBytes) {
         let Ok(opened) = self.open_streams_group(id, false) else { return };

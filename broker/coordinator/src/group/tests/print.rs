@@ -143,6 +143,7 @@ impl Names {
             }
             Response::ConsumerHeartbeat(beat) => self.beat(beat),
             Response::ShareHeartbeat(beat) => self.share_beat(beat),
+            Response::Reset(result) => format!("reset {}", error(result.err().map_or(0, |code| code.code()))),
             Response::ShareKept(code) => format!("share-kept {}", error(*code)),
             Response::StreamsHeartbeat(beat) => self.streams_beat(beat),
             Response::StreamsDescription(response) => {
@@ -221,6 +222,7 @@ impl Names {
                 format!("{kind}{group} {}", self.consumer_record(record))
             }
             Record::Streams(group, record) => format!("streams {group} {}", self.streams_record(record)),
+            Record::Fenced(group, is_fenced) => format!("fence {group}{}", if *is_fenced { "" } else { " gone" }),
             Record::Other(version) => format!("other {version}"),
         }
     }

@@ -1,7 +1,7 @@
 //! OffsetCommit
 //!
 //! Behaviour: responds once the offsets are durable. Unknown partitions and those without READ permission are rejected,
-//! and the other offsets are stored. The cluster's own restore may also commit beside members that read other topics.
+//! and the other offsets are stored.
 //! A request of more than one [piece](crate::handlers::pieces) is written in several batches. If the group refuses one,
 //! no partition succeeds: librdkafka reports a commit as successful, and does not retry it, unless all have failed.
 //!
@@ -9,7 +9,6 @@
 //! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
 
 use thalweg_coordinator::group::wire;
-use thalweg_messages::remote::RESTORING_MEMBER;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -94,10 +93,8 @@ async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitR
         topic.topic_id = image.topic(topic.name.0.as_str()).map(|found| found.id).unwrap_or_default();
     }
     let group = request.group_id.0.clone();
-    let is_restore = request.member_id.as_str() == RESTORING_MEMBER && context.client.is_service_itself();
-    let asking = groups::ask(context, Operation::Read, &group, move |shard, caller, now| {
-        if is_restore { shard.restore_offsets(&request, caller, now) } else { shard.commit(&request, caller, now) }
-    });
+    let asking =
+        groups::ask(context, Operation::Read, &group, move |shard, caller, now| shard.commit(&request, caller, now));
     let stored = match asking.await {
         Ok(response) => response,
         Err(code) => return wire::commit_error(asked, code),

@@ -16,8 +16,9 @@ use thalweg_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinat
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::coordination::locate;
+use crate::creation;
 use crate::handlers::topics::BrokerAddress;
-use crate::handlers::{coordinators, stepwise, topics};
+use crate::handlers::{stepwise, topics};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
@@ -38,13 +39,13 @@ pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) ->
     let refused = match request.key_type {
         // An unauthorized request must not create the topic.
         _ if checked.iter().all(Result::is_err) => None,
-        GROUP => coordinators::ensure_topic(&context, OFFSETS_TOPIC).await.err(),
-        TRANSACTION => coordinators::ensure_topic(&context, STATE_TOPIC).await.err(),
+        GROUP => creation::ensure_internal(&context.core, OFFSETS_TOPIC).await.err(),
+        TRANSACTION => creation::ensure_internal(&context.core, STATE_TOPIC).await.err(),
         // Each key names a group, a topic's id and a partition.
         SHARE if stepwise::map(&keys, |key| is_share_key(key)).await.contains(&false) => {
             Some(ErrorCode::InvalidRequest)
         }
-        SHARE => coordinators::ensure_topic(&context, thalweg_coordinator::share::STATE_TOPIC).await.err(),
+        SHARE => creation::ensure_internal(&context.core, thalweg_coordinator::share::STATE_TOPIC).await.err(),
         _ => Some(ErrorCode::InvalidRequest),
     };
     let topic = match request.key_type {

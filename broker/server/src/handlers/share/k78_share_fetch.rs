@@ -32,9 +32,10 @@ use super::Acknowledged;
 use super::fetch::{Got, Item, Left, Order, acquire, wait};
 use crate::clients::fetch::memory::Held;
 use crate::clients::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
+use crate::creation;
 use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
+use crate::handlers::share;
 use crate::handlers::stepwise::{self, Pace};
-use crate::handlers::{coordinators, share};
 use crate::reads::watch::{Waits, until};
 use crate::request::{Answer, Context, Loan};
 
@@ -81,7 +82,7 @@ async fn fetch(context: &Context, mut request: ShareFetchRequest) -> Result<Answ
     if !knows_mode || (request.is_renew_ack && reads(&request)) {
         return Err(ErrorCode::InvalidRequest);
     }
-    coordinators::ensure_topic(context, thalweg_coordinator::share::STATE_TOPIC).await?;
+    creation::ensure_internal(&context.core, thalweg_coordinator::share::STATE_TOPIC).await?;
     let epoch = request.share_session_epoch;
     let size_wanted_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
     let limit = Wanted {

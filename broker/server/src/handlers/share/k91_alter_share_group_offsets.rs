@@ -18,8 +18,9 @@ use thalweg_reactor::{join_at_most, join_bounded};
 use uuid::Uuid;
 
 use crate::coordination::share_queries;
+use crate::creation;
 use crate::handlers::stepwise::Pace;
-use crate::handlers::{coordinators, groups, share, topics};
+use crate::handlers::{groups, share, topics};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
@@ -83,7 +84,7 @@ pub(crate) async fn check(context: &Context, needed: Operation, group: &StrBytes
     if !groups::may_repeat(group, context.memory.size.get().elements) {
         return Err(ErrorCode::InvalidRequest);
     }
-    coordinators::ensure_topic(context, thalweg_coordinator::share::STATE_TOPIC).await?;
+    creation::ensure_internal(&context.core, thalweg_coordinator::share::STATE_TOPIC).await?;
     if context.core.share_group_has_members(group).await? { Err(ErrorCode::NonEmptyGroup) } else { Ok(()) }
 }
 

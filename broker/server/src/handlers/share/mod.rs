@@ -39,11 +39,12 @@ use thalweg_protocol::{PartitionIndex, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_bounded, within, yield_if_due};
 
-use super::{coordinators, groups, topics};
+use super::{groups, topics};
 use crate::clients::ConnectionName;
 use crate::clients::share_sessions::{Member, TopicIndex};
 use crate::coordination::share_queries::locate;
 use crate::cores::Core;
+use crate::creation;
 use crate::request::Context;
 
 /// Members choose their own ids. The limit is Kafka's: the length of a UUID as text.
@@ -199,7 +200,9 @@ pub async fn begin(
     added: Vec<TopicIndex>,
 ) -> HashSet<TopicIndex> {
     let mut pending: HashSet<TopicIndex> = added.iter().copied().collect();
-    if (subscribed.is_empty() && added.is_empty()) || coordinators::ensure_topic(context, STATE_TOPIC).await.is_err() {
+    if (subscribed.is_empty() && added.is_empty())
+        || creation::ensure_internal(&context.core, STATE_TOPIC).await.is_err()
+    {
         return pending;
     }
     let subscribed = subscribed.into_iter().map(|of| (of, Ask::Begin));

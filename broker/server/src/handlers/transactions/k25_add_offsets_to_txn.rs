@@ -15,7 +15,8 @@ use thalweg_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, VersionRange};
 
 use crate::coordination::{locate, transaction_routes};
-use crate::handlers::{coordinators, transactions};
+use crate::creation;
+use crate::handlers::transactions;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 4 };
@@ -32,7 +33,7 @@ async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> ErrorCode {
         return code;
     }
     // The client looks up the group's coordinator only after this request, so the topic may not exist yet.
-    if let Err(code) = coordinators::ensure_topic(context, OFFSETS_TOPIC).await {
+    if let Err(code) = creation::ensure_internal(&context.core, OFFSETS_TOPIC).await {
         return code;
     }
     let Some((index, _)) = locate::partition_of(&context.core, OFFSETS_TOPIC, &request.group_id.0) else {

@@ -1,8 +1,12 @@
 //! Carries out a restore whose seed the metadata names. Every step can be repeated.
 
+use std::collections::BTreeMap;
+
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use thalweg_model::metadata::{ClusterImage, Command, ImageRecord, Origin, RemoteCommand};
-use thalweg_service::cluster::{self, Cluster as _, Placing, TopicOffsets};
+use thalweg_messages::link::GroupOffset;
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, ImageRecord, Origin, RemoteCommand};
+use thalweg_service::cluster::{self, Cluster as _, GroupReset, Placing, TopicReset};
+use uuid::Uuid;
 
 use super::outcome::LeftOut;
 use crate::bucket::{File, Kind};
@@ -14,10 +18,20 @@ use crate::{Error, Result, Site};
 pub(super) const SCHEMAS_TOPIC: &str = thalweg_messages::topics::SCHEMAS_TOPIC;
 const COMMANDS_PER_SUBMISSION_MAX: usize = 256;
 
+/// The ids of the topics that a restore is about to create, by name.
+pub(super) type TopicIds = BTreeMap<String, Uuid>;
+
+/// The topics that a restore has yet to create.
+struct Missing {
+    commands: Vec<Command>,
+    /// A sentence for each one that cannot be created.
+    faults: Vec<String>,
+}
+
 impl<S: Site> Lead<S> {
     /// Finishes a restore whose job is gone. Only the log then names what is left out.
     pub(in crate::lead) async fn finish_restore(&self, seed: u64) -> Result<()> {
-        self.apply_seed(seed).await?;
+        self.apply_seed(seed, &mut TopicIds::new()).await?;
         self.end_restore(seed).await
     }
 
@@ -25,8 +39,8 @@ impl<S: Site> Lead<S> {
         Ok(self.shared.site.submit(vec![RemoteCommand::EndRestore { seed }.into()]).await?)
     }
 
-    /// Creates the topics, and gives the groups their offsets.
-    pub(super) async fn apply_seed(&self, seed: u64) -> Result<LeftOut> {
+    /// Gives the groups their offsets, and creates the topics. `ids` has those that a failed attempt has left unused.
+    pub(super) async fn apply_seed(&self, seed: u64, ids: &mut TopicIds) -> Result<LeftOut> {
         let site = &self.shared.site;
         if site.image().remote.restoring != Some(seed) {
             let problem = "another node has finished the restore; its log names whatever was left out";
@@ -38,20 +52,28 @@ impl<S: Site> Lead<S> {
         let mut commands = vec![Command::SetFeatures { levels: std::mem::take(&mut point.features) }];
         commands.extend(std::mem::take(&mut point.records).into_iter().filter_map(command_of));
         self.submit_all(commands).await?;
-        let mut left_out = LeftOut::of_topics(self.create_topics(seed, &point).await?);
 
-        self.show("committing the groups' offsets");
-        let image = site.image();
-        point.topics.retain(|topic| is_restored(&image, &topic.name, seed));
-        point.groups.values_mut().for_each(|topics| topics.retain(|name, _| is_restored(&image, name, seed)));
-        self.restore_groups(&point, &mut left_out).await?;
-        self.restore_share_groups(&point, &mut left_out).await?;
+        let missing = self.place_missing(seed, &point, ids).await?;
+        let mut left_out = LeftOut::of_topics(missing.faults);
+        if site.image().level >= ClusterLevel::SAFEGUARDS {
+            // A running consumer starts as soon as its topic exists. A topic from an earlier attempt may be in use.
+            self.restore_groups(&point, ids, &mut left_out).await?;
+            ids.clear();
+            self.submit_all(missing.commands).await?;
+        } else {
+            self.submit_all(missing.commands).await?;
+            let image = site.image();
+            let restored = image.topics.values().filter(|topic| is_restored(&image, &topic.name, seed));
+            *ids = restored.map(|topic| (topic.name.to_string(), topic.id)).collect();
+            self.restore_groups(&point, &std::mem::take(ids), &mut left_out).await?;
+        }
 
         left_out.log();
         Ok(left_out)
     }
 
-    async fn create_topics(&self, seed: u64, point: &Point) -> Result<Vec<String>> {
+    /// Chooses an id for each topic that is not restored yet, also for one that cannot be created.
+    async fn place_missing(&self, seed: u64, point: &Point, ids: &mut TopicIds) -> Result<Missing> {
         let site = &self.shared.site;
         let image = site.image();
         let mut commands = Vec::new();
@@ -68,46 +90,32 @@ impl<S: Site> Lead<S> {
         let replaces = !commands.is_empty();
         let wanted = missing.iter().map(|it| Placing { is_new: !replaces || it.name != SCHEMAS_TOPIC, ..placing(it) });
         for (topic, placed) in missing.iter().zip(site.place(wanted.collect()).await?) {
+            let id = *ids.entry(topic.name.clone()).or_insert_with(|| site.unique_id());
             match placed {
                 Ok(assignments) => {
                     let (name, configs, origin) = (topic.name.clone(), topic.configs.clone(), origin(seed, topic));
-                    commands.push(
-                        RemoteCommand::CreateTopic { name, id: site.unique_id(), assignments, configs, origin }.into(),
-                    );
+                    commands.push(RemoteCommand::CreateTopic { name, id, assignments, configs, origin }.into());
                 }
                 Err(why) => faults.push(format!("topic `{}` is not restored: {why}", topic.name)),
             }
         }
-        self.submit_all(commands).await?;
-        Ok(faults)
+        Ok(Missing { commands, faults })
     }
 
-    async fn restore_groups(&self, point: &Point, left_out: &mut LeftOut) -> Result<()> {
-        let groups = point.groups.iter().filter(|(_, topics)| !topics.is_empty());
-        let commits = stream::iter(groups).map(async |(group, topics)| {
-            let is_done = self.shared.site.restore_offsets(group, topics).await?;
-            Ok::<_, Error>((!is_done).then_some((group, topics)))
+    async fn restore_groups(&self, point: &Point, ids: &TopicIds, left_out: &mut LeftOut) -> Result<()> {
+        self.show("setting the groups' offsets");
+        let attempts = stream::iter(resets(point, ids)).map(async |reset| {
+            match self.shared.site.reset_group(reset.clone()).await {
+                Ok(()) => Ok(None),
+                Err(cluster::Error::Invalid(why)) => Ok(Some((reset, why))),
+                Err(error) => Err(Error::from(error)),
+            }
         });
-        let refused: Vec<_> = commits.buffer_unordered(CONCURRENCY).try_collect().await?;
-        for (group, topics) in refused.into_iter().flatten() {
-            left_out.add_group(group, topics.clone(), "it has members");
-        }
-        Ok(())
-    }
 
-    async fn restore_share_groups(&self, point: &Point, left_out: &mut LeftOut) -> Result<()> {
-        for (group, topics) in point.surroundings.iter().flat_map(|surroundings| &surroundings.share_groups) {
-            let mut offsets = TopicOffsets::new();
-            for topic in &point.topics {
-                if let Some(starts) = topic.id.and_then(|id| topics.get(&id)) {
-                    offsets.insert(topic.name.clone(), starts.clone());
-                }
-            }
-
-            match self.shared.site.set_share_offsets(group, &offsets).await {
-                Err(cluster::Error::Invalid(why)) => left_out.add_group(group, offsets, &why),
-                outcome => outcome?,
-            }
+        let refused: Vec<_> = attempts.buffer_unordered(CONCURRENCY).try_collect().await?;
+        for (reset, why) in refused.into_iter().flatten() {
+            let offsets = reset.topics.into_iter().map(|topic| (topic.name, topic.offsets)).collect();
+            left_out.add_group(&reset.group, offsets, &why);
         }
         Ok(())
     }
@@ -139,6 +147,25 @@ impl<S: Site> Lead<S> {
             site.sleep(5 * POLL_INTERVAL).await;
         }
     }
+}
+
+/// The groups' positions in the topics of `ids`.
+fn resets(point: &Point, ids: &TopicIds) -> Vec<GroupReset> {
+    let topic_reset = |name: &String, offsets: &BTreeMap<i32, GroupOffset>| {
+        Some(TopicReset { name: name.clone(), id: *ids.get(name)?, offsets: offsets.clone() })
+    };
+
+    let mut resets = Vec::new();
+    for (group, offsets) in &point.groups {
+        let topics = offsets.iter().filter_map(|(name, offsets)| topic_reset(name, offsets));
+        resets.push(GroupReset { group: group.clone(), is_share: false, topics: topics.collect() });
+    }
+    for (group, starts) in point.surroundings.iter().flat_map(|surroundings| &surroundings.share_groups) {
+        let topics = point.topics.iter().filter_map(|topic| topic_reset(&topic.name, starts.get(&topic.id?)?));
+        resets.push(GroupReset { group: group.clone(), is_share: true, topics: topics.collect() });
+    }
+    resets.retain(|reset| !reset.topics.is_empty());
+    resets
 }
 
 /// The restored partitions that must serve. An offline one from an earlier restore does not hold this one up.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_model::metadata::features::SHARE_VERSION;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel};
-use thalweg_service::cluster::{GroupUse, TopicOffsets};
+use thalweg_service::cluster::GroupUse;
 
 use crate::point::Point;
 
@@ -34,28 +34,28 @@ pub(super) fn of_named_topic(point: &Point) -> Losses {
 /// The groups whose coordinators would refuse the cut's offsets.
 pub(super) fn of_groups(point: &Point, existing: &BTreeMap<String, GroupUse>, image: &ClusterImage) -> Losses {
     let mut losses = Losses::default();
-    for (group, offsets) in &point.groups {
-        let reason = existing.get(group).and_then(|found| obstacle(found, offsets, image.level));
-        losses.extend(reason.map(|reason| unset_offsets(group, reason)));
+    let obstacle_of = |group: &str, is_share| obstacle(*existing.get(group)?, is_share, image.level);
+    for group in point.groups.keys() {
+        losses.extend(obstacle_of(group, false).map(|reason| unset_offsets(group, reason)));
     }
 
     let share_version = point.features.get(SHARE_VERSION).copied().unwrap_or_else(|| image.feature(SHARE_VERSION));
     for group in point.surroundings.iter().flat_map(|surroundings| surroundings.share_groups.keys()) {
         if share_version == 0 {
             losses.push(unset_offsets(group, "share groups are switched off with share.version=0"));
-        } else if existing.get(group).is_some_and(|found| found.has_members) {
-            losses.push(unset_offsets(group, "it has members, which must stop first"));
+        } else {
+            losses.extend(obstacle_of(group, true).map(|reason| unset_offsets(group, reason)));
         }
     }
     losses
 }
 
-fn obstacle(group: &GroupUse, offsets: &TopicOffsets, level: ClusterLevel) -> Option<&'static str> {
-    if group.is_share {
-        return Some("a share group has its name");
+fn obstacle(existing: GroupUse, is_share: bool, level: ClusterLevel) -> Option<&'static str> {
+    if existing.is_share != is_share {
+        return Some("a group of another kind has its name");
     }
-    let is_in_the_way = level < ClusterLevel::SAFEGUARDS || offsets.keys().any(|topic| group.may_read(topic));
-    (group.has_members && is_in_the_way).then_some("it has members, which must stop first")
+    let cannot_fence = existing.has_members && level < ClusterLevel::SAFEGUARDS;
+    cannot_fence.then_some("it has members, and the cluster can fence them only after its upgrade")
 }
 
 pub(super) fn unset_offsets(group: &str, reason: &str) -> Loss {
@@ -98,16 +98,10 @@ mod tests {
     }
 
     #[test]
-    fn only_members_that_may_read_the_topic_are_an_obstacle() {
-        let offsets = TopicOffsets::from([("orders".to_owned(), BTreeMap::new())]);
-        let is_obstacle = |subscribed: Option<&str>, level| {
-            let subscribed = subscribed.map(|topic| [topic.to_owned()].into());
-            let group = GroupUse { is_share: false, has_members: true, subscribed, regexes: Vec::new() };
-            obstacle(&group, &offsets, level).is_some()
-        };
-        assert!(is_obstacle(Some("orders"), ClusterLevel::SAFEGUARDS));
-        assert!(is_obstacle(None, ClusterLevel::SAFEGUARDS));
-        assert!(!is_obstacle(Some("other"), ClusterLevel::SAFEGUARDS));
-        assert!(is_obstacle(Some("other"), ClusterLevel::IDENTITIES));
+    fn members_are_an_obstacle_only_below_level_7() {
+        let running = GroupUse { is_share: false, has_members: true };
+        assert!(obstacle(running, false, ClusterLevel::SAFEGUARDS).is_none());
+        assert!(obstacle(running, false, ClusterLevel::IDENTITIES).is_some());
+        assert!(obstacle(running, true, ClusterLevel::SAFEGUARDS).is_some());
     }
 }

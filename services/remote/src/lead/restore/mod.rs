@@ -29,7 +29,7 @@ use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::object::ObjectWriter;
 
-use self::finish::{SCHEMAS_TOPIC, placing};
+use self::finish::{SCHEMAS_TOPIC, TopicIds, placing};
 pub(crate) use self::search::list_cuts;
 use self::search::{Found, Search};
 pub(super) use self::wanted::{Scope, Wanted};
@@ -74,7 +74,8 @@ impl<S: Site> Lead<S> {
         };
         let (seed, mut report) = self.patiently(attempt).await?;
 
-        let left_out = self.patiently(async || self.apply_seed(seed).await).await?;
+        let mut ids = TopicIds::new();
+        let left_out = self.patiently(async || self.apply_seed(seed, &mut ids).await).await?;
         self.patiently(async || self.end_restore(seed).await).await?;
         left_out.add_to(&mut report, &consent);
 

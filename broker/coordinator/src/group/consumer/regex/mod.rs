@@ -22,21 +22,6 @@ const SIZE_MAX_BYTES: usize = 1 << 20;
 /// Maximum nesting depth.
 const NESTING_MAX: u32 = 100;
 
-/// A member's expression, for those outside the coordinator who need to know what it subscribes to.
-#[derive(Clone, Debug)]
-pub struct TopicRegex(Regex);
-
-impl TopicRegex {
-    /// `None` if the coordinator would refuse the pattern.
-    pub fn new(pattern: &str) -> Option<Self> {
-        compile(pattern).ok().map(Self)
-    }
-
-    pub fn is_match(&self, topic: &str) -> bool {
-        self.0.is_match(topic)
-    }
-}
-
 /// Compiles the pattern to match whole topic names. Fails with INVALID_REGULAR_EXPRESSION.
 pub(crate) fn compile(pattern: &str) -> Result<Regex, Refusal> {
     let refused = |why: &str| {
