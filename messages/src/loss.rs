@@ -28,16 +28,19 @@ pub enum LossKind {
     SplitTransactions,
     /// A setting or a rule cannot be read, or would not hold in this cluster.
     UnknownSettings,
+    /// A failover would stop a source that still serves, or take writes beside it.
+    LiveSource,
 }
 
 impl LossKind {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::ExpiredRecords,
         Self::RemovedRecords,
         Self::MissingOffsets,
         Self::StalePartitions,
         Self::SplitTransactions,
         Self::UnknownSettings,
+        Self::LiveSource,
     ];
 
     /// The word by which an operator accepts it.
@@ -49,6 +52,7 @@ impl LossKind {
             Self::StalePartitions => "stale-partitions",
             Self::SplitTransactions => "split-transactions",
             Self::UnknownSettings => "unknown-settings",
+            Self::LiveSource => "live-source",
         }
     }
 }

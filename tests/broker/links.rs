@@ -6,6 +6,7 @@ mod failover;
 mod follow;
 mod kafka;
 mod losses;
+mod old_site;
 pub mod pace;
 mod promote;
 pub mod site;

@@ -95,6 +95,7 @@ fn a_cluster_serves_the_released_series_the_whole_table_and_the_lag_of_other_nod
             "link_cut_age_seconds",
             "link_cut_held_seconds",
             "link_stranded_records",
+            "link_unfenced_topics",
             "proxy_requests_total",
             "proxy_records_total",
             "proxy_consumers",

@@ -64,8 +64,13 @@ pub struct Switch {
 pub enum SwitchKind {
     /// Waits until the source has been quiet for this long.
     Promotion { quiet_ms: u64 },
-    /// Is refused if a topic's cut is older.
-    Failover { max_age_ms: Option<u64> },
+    Failover {
+        /// It is refused if a topic's cut is older.
+        max_age_ms: Option<u64>,
+        /// The source is not fenced, and may serve. Release 0.4.0 refuses a request with it.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_rehearsal: bool,
+    },
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

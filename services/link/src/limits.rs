@@ -37,6 +37,7 @@ pub(crate) const OFFSETS_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// A link with a prefix commits unchanged offsets again, so that they do not expire. Each leader begins a full interval.
 pub(crate) const RENEWAL_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 pub(crate) const RENEWALS_PER_RETENTION: u32 = 4;
+pub(crate) const FENCE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) const SWITCH_INTERVAL: Duration = Duration::from_millis(25);
 pub(crate) const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
@@ -60,6 +61,8 @@ pub(crate) const TROUBLE_PATIENCE: Duration = Duration::from_secs(3);
 pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(30);
 /// A switch waits this long for a group or a leader, and then goes on without it.
 pub(crate) const SWITCH_PATIENCE: Duration = Duration::from_secs(10);
+/// A failover takes a source that has not answered by then for lost.
+pub(crate) const LIVE_SOURCE_PATIENCE: Duration = Duration::from_secs(3);
 /// A failover loses the source's last seconds. A mirror that was further behind by then needs consent.
 pub(crate) const STALE_AGE_MIN: Duration = Duration::from_secs(60);
 /// A switch does without the groups that this cluster has not described by then.
@@ -68,5 +71,7 @@ pub(crate) const OWN_GROUPS_PATIENCE: Duration = Duration::from_secs(2);
 pub(crate) const DEAD_MEMBERS_PATIENCE: Duration = Duration::from_secs(60);
 /// With time for the coordinators to store the removals.
 pub(crate) const ROLL_CALL_PATIENCE: Duration = Duration::from_millis(ROLL_CALL_MS.unsigned_abs() + 5000);
+/// A promotion leaves its source writable while a mirror is further behind.
+pub(crate) const FENCE_LAG_MAX: Duration = Duration::from_secs(30);
 /// A promotion is cancelled after this time with an obstacle, so that its source takes writes again.
 pub(crate) const OBSTACLE_PATIENCE: Duration = Duration::from_secs(30);

@@ -217,7 +217,7 @@ fn a_revocation_reaches_an_old_site_that_rejoins_without_a_failback() {
     west.run(&format!("link create east --from {} --topics .* --follow rules", east.bootstrap));
     west.says("acl list", "alice");
     west.await_cut();
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     west.run("acl revoke alice --topic orders --produce");
 
     east.run(&format!("link create east --from {} --topics .* --follow rules", west.bootstrap));

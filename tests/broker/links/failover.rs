@@ -56,7 +56,7 @@ fn a_transaction_that_has_arrived_in_part_is_set_aside_and_the_old_site_follows_
     east.run("link failback east");
     ["small", "large"].iter().for_each(|topic| west.await_equal(&east, topic, 0));
     west.await_cut();
-    west.run("link failover east");
+    west.run("link failover east --accept live-source");
     west.write("small", &["west again".to_owned()]);
     assert_eq!(west.read("small", 0), ["whole", "west", "east", "west again"]);
 }
@@ -88,7 +88,7 @@ fn a_failback_costs_no_follower_its_log_if_only_the_followers_have_compacted() {
     east.write("table", &shared);
     west.run(&format!("link create east --from {} --topics table -r 1", east.bootstrap));
     west.await_cut();
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     // The shared record is replaced.
     becomes([true; 2], || {
         east.write("table", &shared);

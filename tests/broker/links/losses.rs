@@ -67,7 +67,7 @@ fn a_standbys_shorter_retention_needs_consent() {
 fn a_failback_deletes_no_record_that_the_old_site_would_keep() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     west.run("topic trim orders --before 3");
 
     west.says("link failback east --dry-run", "removed-records");
@@ -112,7 +112,7 @@ fn an_archive_follows_the_log_start_only_with_consent() {
 fn an_old_site_that_ignores_the_log_start_takes_no_shorter_retention() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     west.run("topic alter orders --set retention.ms=11111 --set retention.bytes=22222 --set max.message.bytes=33333");
 
     west.run("link alter east --ignore log-start");
@@ -167,7 +167,7 @@ fn a_mirror_has_its_sources_pause_of_retention() {
     east.run("remote resume-retention resumed");
     becomes(false, || paused(&west).contains("resumed"));
 
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     assert!(paused(&west).contains("orders"));
     west.run("topic trim orders --before 3");
     west.refuses("link failback east", "(3 records); `--accept removed-records`");
@@ -182,8 +182,8 @@ fn a_failover_needs_consent_for_ignored_partitions_with_records() {
     send(&east.producer(&[]), "orders", 1, "ignored").unwrap();
     west.await_cut();
 
-    west.refuses("link failover east", "the link ignores partitions with records");
-    west.run("link failover east --accept split-transactions");
+    west.refuses("link failover east --rehearsal", "the link ignores partitions with records");
+    west.run("link failover east --rehearsal --accept split-transactions");
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn a_promotion_needs_consent_for_a_topic_that_its_user_cannot_see() {
 fn a_rewind_needs_consent_for_a_group_whose_members_would_skip_records() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     west.write("orders", &numbers(100..104));
     west.commit("readers", "orders", 9);
 

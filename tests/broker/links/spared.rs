@@ -158,7 +158,7 @@ fn a_mirror_keeps_its_origin() {
 
     replace_settings(&west, "east.orders", &[]);
     west.refuses("topic alter east.orders --set thalweg.mirror.origin=other", "mirror of link");
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     west.refuses("config unset topic east.orders thalweg.mirror.origin", "cannot be deleted");
     assert!(Pipeline::of(&node).run("topics: {east.orders: {config: {}}}", " --prune").changes.is_empty());
 

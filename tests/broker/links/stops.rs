@@ -121,7 +121,7 @@ fn a_source_that_has_gone_back_neither_tears_a_transaction_nor_moves_a_group() {
     node.restart();
 
     becomes(Some(2), || west.committed("billing", "other"));
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     assert_eq!([west.read("debits", 0).len(), west.read("credits", 0).len()], [3, 0]);
     assert_eq!(west.committed("billing", "debits"), Some(0));
 }

@@ -5,7 +5,7 @@ use super::{PATIENCE, Site, becomes, numbers, one};
 use rdkafka::producer::Producer as _;
 
 /// Five records of `orders` have arrived, with a cut.
-fn mirrored(source: &Site, standby: &Site) {
+pub(super) fn mirrored(source: &Site, standby: &Site) {
     source.run("topic create orders");
     source.write("orders", &numbers(0..5));
     standby.mirror(source);
@@ -21,6 +21,8 @@ fn a_promotion_is_refused_while_a_topic_would_stay_behind() {
     mirrored(&east, &west);
     east.run("topic delete gone");
 
+    west.refuses("link promote east --force", "the source has deleted `gone`");
+    west.run("link failover east --topics gone");
     west.refuses("link promote east --dry-run", "the source's `taken` would stay behind");
     west.refuses("link promote east", "--force promotes the other topics");
     east.write("orders", &numbers(5..6));
@@ -28,7 +30,7 @@ fn a_promotion_is_refused_while_a_topic_would_stay_behind() {
     east.run("topic create late");
     east.write("late", &numbers(0..3));
     let said = west.run("link promote east --force --quiet 0s");
-    assert!(said.contains("the source's `taken` stays behind") && said.contains("has deleted `gone`"), "{said}");
+    assert!(said.contains("the source's `taken` stays behind"), "{said}");
     ["orders", "late", "gone"].iter().for_each(|topic| west.write(topic, &numbers(9..10)));
     assert_eq!([west.read("orders", 0).len(), west.read("late", 0).len()], [7, 4]);
 }
@@ -37,7 +39,7 @@ fn a_promotion_is_refused_while_a_topic_would_stay_behind() {
 fn a_used_link_cannot_rewind_the_site_that_serves() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
-    west.run("link failover east");
+    west.run("link failover east --accept live-source");
     west.run("link failback east");
     west.run("link failback east");
     east.says("link status", "link `east`: mirroring");
@@ -53,7 +55,7 @@ fn a_used_link_cannot_rewind_the_site_that_serves() {
 fn a_rehearsed_failover_is_undone_from_the_common_prefix() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     west.write("orders", &numbers(100..104));
     west.commit("rehearsal", "orders", 9);
     let open = west.transactional("open");
@@ -84,7 +86,7 @@ fn only_one_of_two_standbys_is_promoted_and_the_other_follows_it() {
     north.run(&format!("link follow east --from {}", west.bootstrap));
     north.await_equal(&west, "orders", 0);
     north.await_cut();
-    north.run("link failover east");
+    north.run("link failover east --accept live-source");
     assert_eq!(north.read("orders", 0), numbers(0..10));
 }
 
@@ -121,7 +123,7 @@ fn a_reset_after_a_promotion_lasts_until_the_source_moves_the_group() {
 fn a_switch_with_nothing_to_move_promises_no_writes_that_it_cannot_keep() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
-    west.run("link failover east");
+    west.run("link failover east --accept live-source");
     west.refuses("link promote east", "was failed over");
 
     west.run("link failback east");
@@ -152,7 +154,7 @@ fn a_rehearsal_costs_the_standby_neither_its_settings_nor_a_groups_backlog() {
     mirrored(&east, &west);
     east.commit("slow", "orders", 1);
     west.run("topic alter orders --set retention.ms=222222222");
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     west.run("topic trim orders --before 4");
 
     assert!(west.run("link follow east").contains("orders-0: it is copied again"));
@@ -166,7 +168,7 @@ fn a_failback_aborts_offsets_of_removed_records_and_keeps_the_old_sites_settings
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
     west.run("topic alter orders --set retention.ms=222222222");
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     west.run("topic alter orders --set retention.bytes=333333333");
 
     east.write("orders", &numbers(5..10));
@@ -250,7 +252,7 @@ fn in_active_active_a_group_keeps_a_reset_or_a_deletion_in_its_mirror() {
 fn of_a_failback_and_a_follow_at_the_same_moment_one_is_refused() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
 
     let [failback, follow] = std::thread::scope(|scope| {
         let west = &west;
@@ -277,7 +279,7 @@ fn no_follow_in_a_chain_makes_a_second_writer_or_a_circle() {
     [&middle, &last].iter().for_each(|site| _ = site.run("link promote east --topics orders --quiet 0s"));
     middle.refuses("link follow east --topics orders --force", "the link's source must stay fenced");
 
-    last.run("link failover east --topics circle");
+    last.run("link failover east --rehearsal --topics circle");
     assert!(first.mirror(&last).contains("`thalweg link follow` makes it a mirror"));
     first.run("link follow east --topics circle");
     last.refuses("link follow east --topics circle --force", "perhaps no site would take any");

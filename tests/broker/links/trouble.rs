@@ -67,11 +67,11 @@ fn a_failover_needs_consent_for_a_mirror_without_a_leader() {
     west.run(&format!("link create east --from {} --topics orders -r 1", east.bootstrap));
     await_cut_of(&west, "orders");
 
-    eventually(|| west.try_run("link failover east --dry-run"));
+    eventually(|| west.try_run("link failover east --rehearsal --dry-run"));
     cluster.node(3).kill9();
     let is_refused = |said: Result<String, String>| said.is_err_and(|said| said.contains("--accept stale-partitions"));
-    becomes(true, || is_refused(west.try_run("link failover east --dry-run")));
-    west.says("link failover east --dry-run --force", "may lack records of its cut");
+    becomes(true, || is_refused(west.try_run("link failover east --rehearsal --dry-run")));
+    west.says("link failover east --rehearsal --dry-run --force", "may lack records of its cut");
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_purged_topic_keeps_its_cut_when_a_marker_is_lost() {
     node.restart();
     becomes(Some("19".to_owned()), || west.read(topic, 0).pop());
 
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     assert_eq!(west.read(topic, 0), [numbers(0..5), numbers(13..20)].concat());
     west.refuses("link drill east", "it copies nothing");
 }
@@ -137,7 +137,7 @@ fn the_end_of_a_chain_fails_over_at_a_cut_of_the_first_site() {
     becomes(2, || last.read("debits", 0).len());
     last.says("link status", "`credits` holds back the cut of `credits`, `debits`: at the source");
 
-    last.run("link failover east");
+    last.run("link failover east --rehearsal");
     assert_eq!([last.read("debits", 0), last.read("credits", 0)], [["whole"], ["whole"]]);
 }
 
@@ -154,8 +154,8 @@ fn a_topic_that_is_created_again_holds_back_those_that_are_tied_to_it() {
     east.run("topic create credits");
     transact(&east.transactional("bank"), &["debits", "credits"], "new", Some(true)).unwrap();
     west.says("link status", "`credits` holds back the cut of `credits`, `debits`");
-    west.refuses("link failover east --max-age 1s", "more than --max-age");
-    west.run("link failover east");
+    west.refuses("link failover east --rehearsal --max-age 1s", "more than --max-age");
+    west.run("link failover east --rehearsal");
     assert_eq!(west.read("debits", 0), ["old"]);
 }
 
@@ -185,7 +185,7 @@ fn at_the_end_of_a_chain_a_stopped_partition_holds_back_only_the_first_sites_tie
     becomes(3, || last.read("free", 0).len());
     await_cut_of(&last, "free");
 
-    last.run("link failover east");
+    last.run("link failover east --rehearsal");
     assert_eq!(last.read("free", 0), ["early", "copied", "own"]);
     assert_eq!([last.read("broken", 0), last.read("tied", 0)], [["early"], ["early"]]);
 }
@@ -215,7 +215,7 @@ fn a_compacted_transaction_log_ties_only_the_topics_of_one_producer() {
     west.says("link status", "`broken` holds back the cut of `broken`, `tied`: partition 0 is stopped");
     west.says("link status", "these groups keep the offsets of an earlier cut: app");
     await_cut_of(&west, "free");
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     assert_eq!([west.read("free", 0), west.read("tied", 0)], [numbers(0..30), Vec::new()]);
 }
 
@@ -245,7 +245,7 @@ fn a_stopped_partition_costs_another_group_of_the_same_coordinator_nothing() {
 
     (1..4).for_each(|offset| process(&east, &apart, "free", offset));
     becomes(Some(3), || west.committed("free", "input"));
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     assert_eq!([west.read("broken", 0).len(), west.read("free", 0).len()], [1, 3]);
     assert_eq!([west.committed("broken", "input"), west.committed("free", "input")], [Some(1), Some(3)]);
 }
@@ -258,7 +258,7 @@ fn a_source_that_has_lost_a_commit_and_written_on_leaves_it_whole() {
     east.mirror(&first);
     east.await_equal(&first, "input", 0);
     east.await_cut();
-    east.run("link failover east");
+    east.run("link failover east --rehearsal");
     process(&east, &east.transactional("app"), "output", 1);
     west.mirror(&east);
     becomes(Some(1), || west.committed("output", "input"));
@@ -276,7 +276,7 @@ fn a_source_that_has_lost_a_commit_and_written_on_leaves_it_whole() {
     node.restart();
     west.says("link status", "the source has other records at offset 0");
     west.says("link status", "these groups keep the offsets of an earlier cut: output");
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     assert_eq!(west.read("output", 0).first().unwrap(), "1");
     assert_eq!(west.committed("output", "input"), Some(1));
 }
@@ -289,7 +289,7 @@ fn a_failback_does_without_a_group_coordinator_and_moves_its_groups_later() {
     east.write("orders", &numbers(0..2));
     west.mirror(&east);
     west.await_cut();
-    west.run("link failover east");
+    west.run("link failover east --rehearsal");
     east.write("orders", &numbers(100..103));
     east.commit("readers", "orders", 5);
     west.write("orders", &numbers(2..9));

@@ -61,7 +61,9 @@ fn links_with_the_previous_release_take_cuts_and_fence_in_both_directions() {
         assert_mirrors(source, standby, 10);
 
         of_standby.ok(standby, AWAIT_CUT);
-        current.ok(standby, "thalweg link failover east");
+        // Release 0.4.0 needs no consent, and fences nothing.
+        let consent = if of_standby.version == release.version { "" } else { " --accept live-source" };
+        current.ok(standby, &format!("thalweg link failover east{consent}"));
         of_standby.ok(standby, "thalweg link failback east");
         assert_mirrors(standby, source, 20);
 

@@ -358,6 +358,9 @@ impl ClusterImage {
     pub(super) fn delete_topic(&mut self, id: Uuid) -> Result<Outcome, Rejection> {
         let name = self.remove_name(id).ok_or(Rejection::UnknownTopic)?;
         self.release_deleted_topic(&name);
+        if let Some(topic) = self.topics.get(&name).cloned() {
+            self.note_deleted_topic(&topic);
+        }
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
             self.groups.remove(&info.group);
         }

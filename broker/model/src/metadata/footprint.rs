@@ -28,7 +28,7 @@ impl ClusterImage {
     pub fn footprint_bytes(&self) -> usize {
         let security = &self.security;
         let named = self.group_configs.iter().chain(&self.client_metrics);
-        let kinds: [usize; 8] = [
+        let kinds: [usize; 9] = [
             self.topics.values().filter(|topic| !topic.is_own()).map(|topic| of_topic(topic)).sum(),
             self.broker_configs.values().map(|settings| ITEM_BYTES + of_settings(settings)).sum(),
             named.map(|(name, settings)| ITEM_BYTES + name.len() + of_settings(settings)).sum(),
@@ -37,6 +37,7 @@ impl ClusterImage {
             security.quotas.iter().map(|(entity, quotas)| of_entity(entity) + of_settings(quotas)).sum(),
             security.tokens.values().map(|token| of_token(token)).sum(),
             self.links.values().map(|link| of_link(link)).sum(),
+            self.moved.keys().map(|name| ITEM_BYTES + name.link.len() + name.topic.len()).sum(),
         ];
         kinds.iter().sum()
     }

@@ -13,8 +13,8 @@ use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
 use super::{
-    Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Marks, Mirror, Origin, PartitionInfo,
-    Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
+    Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Marks, Mirror, MovedBy, MovedName,
+    Origin, PartitionInfo, Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -69,7 +69,7 @@ pub enum ImageRecord {
         marks: Marks,
         partitions: Vec<PartitionRecord>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        mirror: Option<Mirror>,
+        mirror: Option<Box<Mirror>>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         fence: Option<Fence>,
         #[serde(default, skip_serializing_if = "Succession::is_empty")]
@@ -83,6 +83,11 @@ pub enum ImageRecord {
     },
     Link {
         link: Link,
+    },
+    /// Absent below cluster level 7.
+    Moved {
+        name: MovedName,
+        by: MovedBy,
     },
     /// `node_id` is null for the default of all brokers.
     BrokerConfigs {
@@ -171,6 +176,7 @@ impl ClusterImage {
             secrets_key,
             are_voters_chosen,
             links,
+            moved,
             remote,
             spared,
             groups: _,
@@ -224,7 +230,7 @@ impl ClusterImage {
             } = topic.as_ref();
             let partitions = partitions.iter().map(PartitionRecord::of).collect();
             let (name, configs) = (name.to_string(), configs.clone());
-            let (mirror, fence) = (mirror.as_deref().cloned(), fence.as_deref().cloned());
+            let (mirror, fence) = (mirror.as_deref().cloned().map(Box::new), fence.as_deref().cloned());
             let origin = origin.as_deref().cloned();
             let (id, internal, succession) = (*id, *internal, *succession);
             let marks = marks.clone();
@@ -261,6 +267,7 @@ impl ClusterImage {
             .chain(client_metrics)
             .chain(security.records())
             .chain(links.values().map(|link| ImageRecord::Link { link: Link::clone(link) }))
+            .chain(moved.iter().map(|(name, by)| ImageRecord::Moved { name: name.clone(), by: *by }))
             .chain(remote.owner.map(|_| ImageRecord::Remote { remote: remote.clone() }))
             .chain(super::spared::records(spared))
     }
@@ -321,7 +328,7 @@ impl ClusterImage {
                 }
                 self.add_name(id, &name);
                 let partitions = partitions.into_iter().map(PartitionRecord::into_info).collect();
-                let (mirror, fence, origin) = (mirror.map(Arc::new), fence.map(Arc::new), origin.map(Arc::new));
+                let (mirror, fence, origin) = (mirror.map(Arc::from), fence.map(Arc::new), origin.map(Arc::new));
                 let topic = Topic {
                     id,
                     name,
@@ -338,6 +345,7 @@ impl ClusterImage {
                 self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
             ImageRecord::Spared { items } => self.spared.extend(items),
+            ImageRecord::Moved { name, by } => _ = self.moved.insert(name, by),
             ImageRecord::Remote { remote } => self.remote = remote,
             ImageRecord::Link { link } => {
                 self.links.insert(link.spec.name.as_str().into(), Arc::new(link));

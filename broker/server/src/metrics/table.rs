@@ -199,11 +199,12 @@ metrics! {
         link_lag_bytes: Gauge[link, topic], "An estimate of their size";
         link_lag_seconds: Gauge[link, topic], "The longest time since one of those partitions had all of its source. It also grows while the source is silent";
         link_received_bytes_total: Counter[link], "Bytes of batches fetched from the source";
-        link_stopped_partitions: Gauge[link], "Partitions that are no longer copied. The controller's leader reports it, and the next four";
+        link_stopped_partitions: Gauge[link], "Partitions that are no longer copied. The controller's leader reports it, and the next five";
         link_problems: Gauge[link], "Problems in `thalweg link status`, such as topics that cannot be mirrored";
         link_cut_age_seconds: Gauge[link], "The age of the oldest cut at which a failover would end a mirror";
         link_cut_held_seconds: Gauge[link, topic], "The time for which this topic has held back its own cut, and those of the topics that transactions tie to it";
         link_stranded_records: Gauge[link], "Offsets that the source has added to promoted topics";
+        link_unfenced_topics: Gauge[link], "Failed-over topics that the old site may still take writes for, because it is not fenced";
     }
     "Schema registry" {
         registry_requests_total: Counter[status], "HTTP requests, by the class of their status: 2xx, 4xx or 5xx";

@@ -35,6 +35,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared) {
             series.add(Metric::link_stopped_partitions, own, stopped.count());
             series.add(Metric::link_problems, own, progress.problems.len());
             series.add(Metric::link_stranded_records, own, progress.stranded.values().sum::<i64>());
+            series.add(Metric::link_unfenced_topics, own, image.unfenced_sources(link).count());
             if *is_copying {
                 let is_mirror = |name: &str| image.topic(name).is_some_and(|topic| topic.active_mirror().is_some());
                 report_cuts(series, link, progress, &is_mirror);

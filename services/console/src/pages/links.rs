@@ -2,7 +2,9 @@
 
 use thalweg_admin::nodes::call_admin;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
-use thalweg_messages::link::{LinkReply, LinkRequest, LinkStatus, MirrorStatus, PartitionStatus, Stage};
+use thalweg_messages::link::{
+    LinkReply, LinkRequest, LinkStatus, MirrorStatus, PartitionStatus, Problem as LinkProblem, Stage,
+};
 use thalweg_model::security::acl::Operation;
 
 use super::topics;
@@ -31,6 +33,9 @@ async fn all(visit: &Visit) -> Result<Vec<LinkStatus>> {
 fn state(link: &LinkStatus) -> Cell {
     if link.mirrors.iter().any(MirrorStatus::is_stopped) {
         return Cell::badge("partly stopped", Tone::Bad);
+    }
+    if link.problems.iter().any(|line| LinkProblem::is_among(line, &[LinkProblem::Unfenced])) {
+        return Cell::badge("old site not fenced", Tone::Bad);
     }
     Cell::badge(link.state_name(), if link.all_problems().is_empty() { Tone::Good } else { Tone::Warn })
 }

@@ -5,8 +5,22 @@
 
 use std::time::{Duration, Instant};
 
+use crate::status::age_ms;
+
 /// A shorter wait for a fetch is no pause of a first copy. It would start over again and again.
 const FIRST_COPY_PAUSE_MIN: Duration = Duration::from_secs(60);
+/// A record's date may be this far ahead of the node's clock, and still count as the present.
+const CLOCK_SKEW_MAX_MS: i64 = 60_000;
+
+/// A producer chooses the timestamp. Without one that can be true, the record may have any age.
+pub(super) fn age_of_record(timestamp_ms: Option<i64>, now_ms: i64) -> Duration {
+    match timestamp_ms {
+        Some(written_ms) if written_ms > 0 && written_ms <= now_ms.saturating_add(CLOCK_SKEW_MAX_MS) => {
+            Duration::from_millis(age_ms(written_ms, now_ms))
+        }
+        _ => Duration::MAX,
+    }
+}
 
 #[derive(Clone, Copy)]
 pub(super) struct Backlog {
@@ -30,14 +44,24 @@ impl Backlog {
         Self { age, known_at: now, goal: None, is_first_copy: false }
     }
 
-    pub(super) const fn of_first_copy(now: Instant) -> Self {
-        Self { is_first_copy: true, ..Self::of_age(Duration::ZERO, now) }
+    /// `pause` is the longest that the copy can have made before `now`.
+    pub(super) const fn of_first_copy(pause: Duration, now: Instant) -> Self {
+        Self { is_first_copy: true, ..Self::of_age(pause, now) }
+    }
+
+    /// The one that is further behind. Only pauses count for a first copy, so it is not compared.
+    pub(super) fn or_older(self, other: Self, now: Instant) -> Self {
+        if self.is_first_copy || other.is_first_copy || self.age_at(now) >= other.age_at(now) { self } else { other }
+    }
+
+    fn age_at(&self, now: Instant) -> Duration {
+        self.age.saturating_add(now.saturating_duration_since(self.known_at))
     }
 
     /// Whether the source may have removed a tombstone that the copy lacks.
     pub(super) fn has_outlasted(&self, retention: Duration, now: Instant) -> bool {
         let limit = if self.is_first_copy { retention.max(FIRST_COPY_PAUSE_MIN) } else { retention };
-        self.age + now.saturating_duration_since(self.known_at) > limit
+        self.age_at(now) > limit
     }
 
     /// Takes the ends of the copy and of the source after a fetch.
@@ -47,7 +71,7 @@ impl Backlog {
             return;
         }
         if self.is_first_copy && !self.has_outlasted(retention, now) {
-            self.known_at = now;
+            *self = Self::of_first_copy(Duration::ZERO, now);
             return;
         }
 
@@ -87,6 +111,22 @@ mod tests {
     #[test]
     fn a_slow_first_copy_goes_on_unless_it_pauses() {
         let fetches = [(90, 10, 99), (180, 20, 99), (400, 30, 99), (401, 40, 99)];
-        assert_eq!(play(Backlog::of_first_copy, fetches), [false, false, true, true]);
+        assert_eq!(play(|now| Backlog::of_first_copy(Duration::ZERO, now), fetches), [false, false, true, true]);
+    }
+
+    #[test]
+    fn a_new_leader_of_an_old_first_copy_assumes_a_pause() {
+        let fetches = [(1, 10, 99), (2, 20, 99)];
+        assert_eq!(play(|now| Backlog::of_first_copy(RETENTION / 2, now), fetches), [false, false]);
+        assert_eq!(play(|now| Backlog::of_first_copy(RETENTION * 2, now), fetches), [true, true]);
+    }
+
+    #[test]
+    fn a_record_without_a_past_date_proves_no_age() {
+        assert_eq!(age_of_record(Some(4_000), 5_000), Duration::from_secs(1));
+        assert_eq!(age_of_record(Some(6_000), 5_000), Duration::ZERO, "the clocks differ a little");
+        for timestamp_ms in [None, Some(-1), Some(3_600_000)] {
+            assert_eq!(age_of_record(timestamp_ms, 5_000), Duration::MAX);
+        }
     }
 }

@@ -17,7 +17,7 @@ use thalweg_replica::orders::mirror::{Append, Done, Order, Position};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-use super::backlog::Backlog;
+use super::backlog::{Backlog, age_of_record};
 use super::cursor::Cursor;
 use super::gaps;
 use super::lag::Gain;
@@ -42,6 +42,8 @@ pub(super) struct Skipping {
     is_only_at_start: bool,
     /// The records before this offset were there when the mirror was created.
     first_copy_end: i64,
+    /// The date of that. Release 0.4.0 has not recorded it.
+    began_ms: Option<i64>,
     /// An operator has accepted the gaps before this offset.
     accepted_end: i64,
 }
@@ -59,6 +61,7 @@ impl Skipping {
             before: if mirror.follows_start && is_purged(topic) { i64::MAX } else { known.may_skip_to },
             is_only_at_start: !mirror.follows_start && !known.is_resumed,
             first_copy_end: if mirror.has_returned { 0 } else { known.may_skip_to },
+            began_ms: mirror.began_ms,
             accepted_end: if known.is_resumed { known.may_skip_to } else { 0 },
         }
     }
@@ -230,8 +233,8 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
     let is_first = replica.status.borrow().confirmed_epoch.is_none();
     let is_compacted = position.compacted_end.is_some();
-    if is_compacted && (replica.backlog.get().is_none() || position.end.offset == 0) {
-        replica.backlog.set(Some(estimate_backlog(site, &position, route.skipping)));
+    if is_compacted {
+        replica.backlog.set(Some(backlog_of(site, replica, &position, route)));
     }
 
     let open = Open(Rc::new(Stream {
@@ -336,14 +339,29 @@ fn tombstone_retention(site: &impl Site, replica: &Replica) -> Duration {
     Duration::from_millis(retention_ms.unsigned_abs())
 }
 
+fn backlog_of(site: &impl Site, replica: &Replica, position: &Position, route: &Route) -> Backlog {
+    let estimate = estimate_backlog(site, position, route.skipping);
+    match replica.backlog.get() {
+        Some(_) if position.end.offset == 0 => estimate,
+        Some(known) if replica.status.borrow().confirmed_epoch == route.epoch => known,
+        // A source that is a mirror may have been away itself. It begins another epoch when it is copied again.
+        Some(known) => known.or_older(estimate, site.now()),
+        None => estimate,
+    }
+}
+
 /// A new leader knows only that the missing records were written after the last one that it has.
 fn estimate_backlog(site: &impl Site, position: &Position, skipping: Skipping) -> Backlog {
-    if position.end.offset == 0 || position.end.offset < skipping.first_copy_end {
-        return Backlog::of_first_copy(site.now());
+    if position.end.offset == 0 || position.log_start == position.end.offset {
+        return Backlog::of_first_copy(Duration::ZERO, site.now());
     }
-    let written_ms = position.last.map(|last| last.max_timestamp.0).filter(|written_ms| *written_ms > 0);
-    let age_ms = written_ms.map_or(0, |written_ms| age_ms(written_ms, site.date_ms()));
-    Backlog::of_age(Duration::from_millis(age_ms), site.now())
+    if position.end.offset < skipping.first_copy_end {
+        let pause_ms = skipping.began_ms.map_or(0, |began_ms| age_ms(began_ms, site.date_ms()));
+        return Backlog::of_first_copy(Duration::from_millis(pause_ms), site.now());
+    }
+
+    let written_ms = position.last.map(|last| last.max_timestamp.0);
+    Backlog::of_age(age_of_record(written_ms, site.date_ms()), site.now())
 }
 
 async fn source_bounds<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route) -> Result<(i64, i64)> {

@@ -6,7 +6,7 @@ use thalweg_client::metadata;
 use thalweg_client::offsets::Moment;
 use thalweg_messages::link::{Plan, PlannedTopic, Roles};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
-use thalweg_model::metadata::{Link, LinkChange, MirrorPartition, NewMirror};
+use thalweg_model::metadata::{ClusterLevel, Link, LinkChange, MirrorPartition, NewMirror};
 use thalweg_model::selection::Selection;
 use thalweg_service::cluster::Placing;
 use uuid::Uuid;
@@ -141,6 +141,7 @@ impl Missing {
                     .map(|end| MirrorPartition { may_skip_to: end, ..Default::default() })
                     .collect(),
                 generation: remote::generation(roles, &topic.name),
+                began_ms: (image.level >= ClusterLevel::SAFEGUARDS).then(|| site.date_ms()),
                 ..NewMirror::default()
             };
             self.mirrors.push((mirror, planned));

@@ -7,11 +7,13 @@
 //! | `cuts` | takes the source's cuts, and stores those that have arrived |
 //! | `positions` | follows the groups' positions |
 //! | `entries` | follows rules, quotas and the groups' settings |
+//! | `fence` | fences the old site after a failover |
 //! | `watch` | looks for writers at the source of promoted topics |
 
 pub(crate) mod cuts;
 mod discover;
 pub(crate) mod entries;
+pub(crate) mod fence;
 pub(crate) mod inspect;
 pub(crate) mod missing;
 mod pace;
@@ -93,6 +95,7 @@ pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
         cuts::run(lead).boxed_local(),
         positions::run(lead).boxed_local(),
         entries::run(lead).boxed_local(),
+        fence::run(lead).boxed_local(),
         watch::run(lead).boxed_local(),
     ])
     .await;

@@ -51,6 +51,8 @@ pub(crate) enum Skip {
     Unwanted,
     #[error("the link ignores new topics")]
     Ignored,
+    #[error("it was promoted here and deleted; `thalweg link follow --topics` copies it again")]
+    Moved,
     #[error("the link's user cannot see it")]
     Hidden,
     #[error("one of its partitions has no leader yet")]
@@ -80,11 +82,11 @@ impl Skip {
     }
 
     pub(crate) const fn is_problem(&self) -> bool {
-        !matches!(self, Self::Unwanted | Self::Ignored)
+        !matches!(self, Self::Unwanted | Self::Ignored | Self::Moved)
     }
 
     pub(crate) fn left_behind(&self) -> Option<LeftBehind> {
-        let is_intended = matches!(self, Self::Ignored | Self::Hidden);
+        let is_intended = matches!(self, Self::Ignored | Self::Moved | Self::Hidden);
         (*self != Self::Unwanted).then(|| LeftBehind { reason: self.to_string(), is_intended })
     }
 }
@@ -114,6 +116,7 @@ pub(crate) fn judge<'a>(
         Some(_) if mirror.is_some_and(|it| it.link == link.spec.name) => Verdict::Mirrored,
         _ if !is_eligible || !selection.has(&topic.name) => Verdict::Unselected,
         _ if topic.name == SCHEMAS_TOPIC && !link.spec.follows.schemas => Verdict::Skipped(Skip::Unwanted),
+        _ if image.has_moved(&link.spec.name, &name) => Verdict::Skipped(Skip::Moved),
         Some(local) if name == SCHEMAS_TOPIC && mirror.is_none() => Verdict::Vacant(local),
         Some(local) if local.id == topic.id && local.active_mirror().is_none() => Verdict::Skipped(Skip::Related(name)),
         Some(_) => Verdict::Skipped(Skip::Taken(name)),

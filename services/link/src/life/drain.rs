@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::obstacle::{Inspection, Obstacle, Sight, SourcePartition};
 use crate::Error;
-use crate::limits::OBSTACLE_PATIENCE;
+use crate::limits::{FENCE_LAG_MAX, OBSTACLE_PATIENCE};
 use crate::remote::{self, FenceOrder};
 use crate::status::{Seen, View};
 
@@ -69,6 +69,11 @@ impl Drain {
             |seen: &&Seen<'_>| matches!(inspection.topics.get(seen.source_name), Some(Sight::Present { .. }));
         let present: Vec<Seen<'_>> = mirrors.iter().filter(is_present).copied().collect();
         if link.is_thalweg && !self.is_fenced {
+            if let Some(seen) = present.iter().find(|seen| is_far_behind(seen)) {
+                self.blocked_since = None;
+                return Verdict::Wait(format!("for `{}` to catch up before its source is fenced", seen.status.name));
+            }
+
             let topics: Vec<&Topic> = present.iter().map(|seen| seen.topic).collect();
             // A promotion repeats one claim, so the source can tell that an operator has lifted it.
             let began = mirrors.iter().map(|seen| seen.mirror.changed).max().filter(|version| !version.is_unknown());
@@ -134,6 +139,13 @@ fn partitions_of<'a>(seen: &Seen<'_>, inspection: &'a Inspection) -> &'a [Source
         Some(Sight::Present { partitions, .. }) => partitions,
         _ => &[],
     }
+}
+
+/// No site takes writes from the fence until the copy has caught up.
+fn is_far_behind(seen: &Seen<'_>) -> bool {
+    seen.status.partitions.iter().any(|partition| {
+        partition.lag().is_some_and(|offsets| offsets > 0) && Duration::from_millis(partition.lag_ms) > FENCE_LAG_MAX
+    })
 }
 
 /// Another link's fence is an obstacle, so any fence is this link's.

@@ -14,6 +14,7 @@
 
 mod drain;
 mod obstacle;
+pub(crate) mod old_site;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -350,7 +351,7 @@ impl Life {
 fn advance(view: &View, topics: Vec<(Uuid, Vec<End>)>, from: Stage, to: Stage) -> LinkChange {
     let link = view.link.spec.name.clone();
     let as_of = Some(MetadataVersion(view.image.version));
-    LinkChange::Advance { link, topics, from: vec![from], to, quiet_ms: 0, as_of }
+    LinkChange::Advance { link, topics, from: vec![from], to, quiet_ms: 0, as_of, fences_source: false }
 }
 
 fn submit(change: LinkChange) -> (Step, Action) {
@@ -383,6 +384,7 @@ fn join_promotion(view: &View, following: &[Seen<'_>]) -> (Step, Action) {
         to: Stage::Draining,
         quiet_ms: quiet_ms.unwrap_or(QUIET_DEFAULT_MS),
         as_of: Some(MetadataVersion(view.image.version)),
+        fences_source: false,
     })
 }
 

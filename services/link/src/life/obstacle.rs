@@ -41,6 +41,11 @@ pub(crate) enum Obstacle {
     Stopped { topic: String, partition: i32, stop: Stop },
     #[error("the link's user cannot see the source of `{0}`; grant it the rights, or delete the mirror")]
     Hidden(String),
+    #[error(
+        "the source has deleted `{0}`, so no fence keeps another standby from taking it over too; delete the mirror, or \
+         keep it with `thalweg link failover --topics`"
+    )]
+    Deleted(String),
     #[error("the source of `{0}` is a mirror itself; promote it there first, or fail over")]
     SourceIsMirror(String),
     #[error(
@@ -95,6 +100,7 @@ impl Obstacle {
         }
 
         let theirs = match inspection.topics.get(seen.source_name) {
+            Some(Sight::Deleted) if link.is_thalweg => return Some(Self::Deleted(topic)),
             // The mirror is all that is left of the topic.
             Some(Sight::Deleted) => {
                 let silent = own.iter().find(|status| status.end.is_none())?;

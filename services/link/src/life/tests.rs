@@ -167,6 +167,20 @@ fn a_promotion_seals_all_its_mirrors_once_the_last_record_has_arrived() {
 }
 
 #[test]
+fn a_promotion_fences_no_source_that_is_far_ahead() {
+    let (mut standby, mut source, mut life) = promotion(1000);
+    let behind = standby.reports.get_mut("b").unwrap();
+    behind.source_end = Some(1000);
+    behind.lag_ms = 600_000;
+    play(&mut standby, &mut source, &mut life);
+    assert!(!source.is_fenced);
+
+    standby.copy("b", 999);
+    play(&mut standby, &mut source, &mut life);
+    assert!(source.is_fenced);
+}
+
+#[test]
 fn an_obstacle_before_the_fence_leaves_the_source_writable() {
     let (mut standby, mut source, mut life) = promotion(5);
     standby.stop("b");

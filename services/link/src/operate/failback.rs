@@ -12,6 +12,7 @@ use super::define::{check_free, creation, forget, probe};
 use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
 use crate::lead::entries::{self, Baseline};
+use crate::lead::fence::fence_old_site;
 use crate::lead::missing::{Listing, Missing};
 use crate::lead::plan::{self, Skip};
 use crate::{Error, Record, Result, Site, level, remote};
@@ -51,6 +52,11 @@ pub(super) async fn fail_back(
         if !topics.is_empty() && !originals().any(|original| original.cluster == site.cluster_id()) {
             return Err(Refusal::UsedUp(name.to_owned()).into());
         }
+    }
+
+    // A fence that arrives during the request would count as another cluster's switch. The failback itself needs none.
+    if !is_dry {
+        let _ = fence_old_site(site, &source, &link).await;
     }
 
     let spec = LinkSpec { from, ..link.spec.clone() };

@@ -15,6 +15,7 @@ use thalweg_service::cut::{Cover, Covers};
 use super::losses::groups::{self, Rewinds};
 use super::losses::retention::{self, Described};
 use super::losses::{Findings, cuts};
+use super::old_site::Fencing;
 use super::preview::Preview;
 use super::{Move, Refusal, Switching};
 use crate::lead::plan::SCHEMAS_TOPIC;
@@ -27,7 +28,7 @@ use crate::{Error, Record, Result, Site};
 const UNDECIDED: [Stage; 4] = [Stage::Following, Stage::Draining, Stage::Sealed, Stage::Abandoned];
 
 /// Its failover has not begun.
-fn is_unswitched(seen: &Seen<'_>) -> bool {
+pub(super) fn is_unswitched(seen: &Seen<'_>) -> bool {
     seen.mirror.stage.is_copying() || seen.mirror.stage == Stage::Sealed
 }
 
@@ -60,6 +61,7 @@ pub(super) async fn fail_over(
     site: &impl Site,
     switching: &Switching<'_>,
     max_age_ms: Option<u64>,
+    is_rehearsal: bool,
 ) -> Result<SwitchPlan> {
     let Switching { request, view, selection, selected } = switching;
     let link = &view.link;
@@ -114,14 +116,20 @@ pub(super) async fn fail_over(
     {
         findings.others.extend(cuts::of_selection(view, selection, cut));
     }
+
+    let fencing = Fencing::plan(site, switching, is_rehearsal).await;
+    findings.others.extend(fencing.losses().iter().cloned());
+    plan.notes.extend(fencing.note().map(str::to_owned));
     if !switching.decide(&mut plan, &findings, too_old)? {
         return Ok(plan);
     }
 
     let ends_link = selection.is_none() && (is_needed || link.state == LinkState::Active);
+    fencing.prepare(site).await?;
+    let fences_source = fencing.is_on();
     let abandon = match stored {
-        Ok(_) => Move { from: &UNDECIDED, to: Stage::Abandoned, quiet_ms: 0, end: None },
-        Err(_) => Move { from: &UNDECIDED, to: Stage::Cutting, quiet_ms: 0, end: Some(KEEP_ALL) },
+        Ok(_) => Move { from: &UNDECIDED, to: Stage::Abandoned, quiet_ms: 0, end: None, fences_source },
+        Err(_) => Move { from: &UNDECIDED, to: Stage::Cutting, quiet_ms: 0, end: Some(KEEP_ALL), fences_source },
     };
     if abandon.end.is_some() {
         plan.notes.push("the link's cut cannot be read, so the mirrors keep all that has arrived".to_owned());

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use thalweg_client::metadata;
 use thalweg_messages::link::{End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, Role, Stage, Stop};
 use thalweg_messages::loss::{LossKind, Losses};
-use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, Topic};
+use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, MovedBy, Topic};
 use thalweg_model::selection::Selection;
 
 use super::announce::announce;
@@ -44,7 +44,12 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let candidates = search.candidates(&listing, request.topics.as_deref())?;
     let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
-    if names.is_empty() {
+    let readmitted = search.deleted_topics(request.topics.as_deref())?;
+    let readmissions = readmitted.iter().map(|topic| format!("`{topic}` was deleted here, and is copied again."));
+    let notes: Vec<String> = notes.into_iter().chain(readmissions).collect();
+    let readmission = LinkChange::Readmit { link: request.name.clone(), topics: readmitted.clone() };
+
+    if names.is_empty() && (readmitted.is_empty() || !is_same_source) {
         Returns::check_complete(&failed)?;
         let is_following = |mirror: &Mirror| matches!(mirror.stage, Stage::Returning | Stage::Following);
         if !is_same_source || !image.mirrors(&request.name).any(|(_, mirror)| is_following(mirror)) {
@@ -96,6 +101,9 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
         let mut baseline = entries::load(site, before.id).await?;
         baseline.add_shared(remote::copied_entries(site, &source, &link).await?);
         Record::Entries.store(site, link.id, &baseline).await?;
+    }
+    if !readmitted.is_empty() {
+        site.submit(vec![readmission.into()]).await?;
     }
     site.submit(vec![LinkChange::Follow { link: link.clone(), mirrors, as_of }.into()]).await?;
 
@@ -187,6 +195,23 @@ impl<'a> Search<'a> {
             });
         }
         Ok(candidates)
+    }
+
+    /// The promoted topics that were deleted here, and that the command would otherwise have turned into mirrors.
+    fn deleted_topics(&self, topics: Option<&str>) -> Result<Vec<String>> {
+        let asked = topics.map(Selection::parse).transpose()?;
+        let mut names = Vec::new();
+        for (name, moved_by) in self.image.moved_names(&self.link.spec.name) {
+            let is_kept = match moved_by {
+                MovedBy::Promotion => self.keeps_promoted,
+                MovedBy::Failover => false,
+                MovedBy::LaterSwitch => self.is_same_source,
+            };
+            if !is_kept && self.image.topic(name).is_none() && asked.as_ref().is_none_or(|asked| asked.has(name)) {
+                names.push(name.to_owned());
+            }
+        }
+        Ok(names)
     }
 
     /// The forks at which the copy has stopped. The source may have deleted the records around them by now.

@@ -7,6 +7,7 @@ mod failback;
 mod failover;
 mod follow;
 mod losses;
+mod old_site;
 mod parting;
 mod preview;
 mod promotion;
@@ -159,7 +160,9 @@ async fn switch(site: &impl Site, request: &Switch) -> Result<SwitchPlan> {
     let switching = Switching { request, view: &view, selection, selected };
     match request.kind {
         SwitchKind::Promotion { quiet_ms } => promotion::promote(site, &switching, quiet_ms).await,
-        SwitchKind::Failover { max_age_ms } => failover::fail_over(site, &switching, max_age_ms).await,
+        SwitchKind::Failover { max_age_ms, is_rehearsal } => {
+            failover::fail_over(site, &switching, max_age_ms, is_rehearsal).await
+        }
     }
 }
 
@@ -216,6 +219,8 @@ struct Move<'a> {
     quiet_ms: u64,
     /// Becomes the end of each partition.
     end: Option<End>,
+    /// The link fences the source when that answers.
+    fences_source: bool,
 }
 
 impl Move<'_> {
@@ -246,10 +251,16 @@ impl Move<'_> {
                 return Ok(());
             }
 
-            let as_of = Some(MetadataVersion(image.version));
-            let (from, to, quiet_ms) = (self.from.to_vec(), self.to, self.quiet_ms);
-            site.submit(vec![LinkChange::Advance { link: name.clone(), topics, from, to, quiet_ms, as_of }.into()])
-                .await?;
+            let advance = LinkChange::Advance {
+                link: name.clone(),
+                topics,
+                from: self.from.to_vec(),
+                to: self.to,
+                quiet_ms: self.quiet_ms,
+                as_of: Some(MetadataVersion(image.version)),
+                fences_source: self.fences_source,
+            };
+            site.submit(vec![advance.into()]).await?;
         }
         Err(Error::Unavailable(format!("the mirrors of link `{name}` keep changing; try again")))
     }

@@ -35,7 +35,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
             _ => {}
         }
         plan.notes.extend(moving.iter().filter(|_| request.is_dry).filter_map(lag_note));
-        let deleted = inspection.topics.iter().filter(|(_, sight)| matches!(sight, Sight::Deleted));
+        let deleted = inspection.topics.iter().filter(|(_, sight)| matches!(sight, Sight::Deleted) && !link.is_thalweg);
         plan.notes.extend(
             deleted.map(|(name, _)| format!("the source has deleted `{name}`; its mirror is promoted as it is")),
         );
@@ -65,14 +65,20 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
     }
 
     missing.create(site, link).await?;
-    let drain = Move { from: &[Stage::Following, Stage::Draining], to: Stage::Draining, quiet_ms, end: None };
+    let drain = Move {
+        from: &[Stage::Following, Stage::Draining],
+        to: Stage::Draining,
+        quiet_ms,
+        end: None,
+        fences_source: false,
+    };
     drain.submit(site, link, closes.then_some(LinkState::Promoted), selection.as_ref()).await?;
     Ok(plan)
 }
 
-/// Only the link's own settings leave a topic behind on purpose. A missing right may be an oversight.
+/// Only the link's own settings and a deletion here leave a topic behind on purpose. A missing right may be an oversight.
 fn loss_of(topic: &str, left: &LeftBehind) -> Option<Loss> {
-    if Skip::Ignored.left_behind().as_ref() == Some(left) {
+    if [Skip::Ignored, Skip::Moved].iter().any(|skip| skip.left_behind().as_ref() == Some(left)) {
         return None;
     }
     let detail =
@@ -108,7 +114,7 @@ pub(super) async fn cancel(site: &impl Site, name: &str) -> Result<Vec<String>> 
     }
 
     let state = (link.state == LinkState::Promoted).then_some(LinkState::Active);
-    Move { from: &[Stage::Draining], to: Stage::Following, quiet_ms: 0, end: None }
+    Move { from: &[Stage::Draining], to: Stage::Following, quiet_ms: 0, end: None, fences_source: false }
         .submit(site, &link, state, None)
         .await?;
 

@@ -52,7 +52,7 @@ pub(super) async fn run(site: &Local, link: &str) -> Result<Drill> {
 fn failover_of(link: &str) -> Switch {
     Switch {
         name: link.to_owned(),
-        kind: SwitchKind::Failover { max_age_ms: None },
+        kind: SwitchKind::Failover { max_age_ms: None, is_rehearsal: true },
         topics: None,
         is_forced: false,
         accept: Consent::default(),

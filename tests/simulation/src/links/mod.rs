@@ -49,6 +49,7 @@ const RESTORED: [&str; 2] = ["restored-read", "restored-table"];
 /// The same, from a cut that is no backup.
 const RESTORED_CUT: [&str; 2] = ["restored-cut-read", "restored-cut-table"];
 pub(super) const READ_TOPIC_ID: Uuid = Uuid::from_u64_pair(1, 0);
+const FAILOVER: SwitchKind = SwitchKind::Failover { max_age_ms: None, is_rehearsal: false };
 const EAST: usize = 0;
 const WEST: usize = 1;
 const SITES_MAX: usize = 3;
@@ -322,7 +323,7 @@ impl Sites {
 
     fn fail_over(&mut self) -> Verdict {
         self.wire.is_cut.set(true);
-        self.request(WEST, &LinkRequest::Switch(switch(SwitchKind::Failover { max_age_ms: None })), |_| false)?;
+        self.request(WEST, &LinkRequest::Switch(switch(FAILOVER)), |_| false)?;
         self.await_promoted(WEST)?;
         self.runs[WEST].model.seen.note(Count::Failovers);
 

@@ -1,6 +1,7 @@
 //! The planted bugs of links. Each takes a mend out at the edge of the links' own code.
 
-use thalweg_messages::link::{History, LinkReply, RemoteRequest};
+use thalweg_messages::link::{History, LinkReply, LinkRequest, RemoteRequest, Switch, SwitchKind};
+use thalweg_messages::loss::LossKind;
 
 use super::operator::{Opening, SIDE};
 
@@ -33,6 +34,14 @@ pub(crate) enum LinkFault {
     GroupsStayAhead,
     /// A link's leader does not learn which rules the earlier ones have copied.
     ForgottenRules,
+    /// A failover's fence does not reach the old site.
+    UnfencedOldSite,
+    /// A rehearsal is taken for a failover.
+    FencingRehearsal,
+    /// A failover needs no consent for a source that serves.
+    UnaskedFailover,
+    /// A link forgets that a promoted topic was deleted.
+    ForgottenDeletion,
 }
 
 impl LinkFault {
@@ -44,7 +53,11 @@ impl LinkFault {
             Self::NoTiesInChain | Self::UntiedChain => Opening::TroubleInChain,
             Self::NoFence => Opening::PlannedSwitch,
             Self::NoDiscovery => Opening::LateTopic,
-            Self::NothingSetAside | Self::GroupsStayAhead => Opening::Rehearsal,
+            Self::NothingSetAside | Self::GroupsStayAhead | Self::FencingRehearsal | Self::UnaskedFailover => {
+                Opening::Rehearsal
+            }
+            Self::UnfencedOldSite => Opening::Outage,
+            Self::ForgottenDeletion => Opening::Reset,
             Self::ForgottenRules => Opening::Revocation,
             Self::NoAnnouncement => Opening::Crossing,
         })
@@ -54,10 +67,25 @@ impl LinkFault {
         self == Self::NoDiscovery && topic.starts_with(SIDE) && topic.len() > SIDE.len() + 1
     }
 
+    /// An operator's command, as it reaches the link.
+    pub(super) fn alter_command(self, mut request: LinkRequest) -> LinkRequest {
+        if let LinkRequest::Switch(Switch { kind: SwitchKind::Failover { is_rehearsal, .. }, accept, .. }) =
+            &mut request
+        {
+            match self {
+                Self::FencingRehearsal => *is_rehearsal = false,
+                Self::UnaskedFailover => *accept = accept.clone().with(LossKind::LiveSource),
+                _ => {}
+            }
+        }
+        request
+    }
+
     /// `None` for a request that is acknowledged without an effect.
     pub(super) fn alter_request(self, request: RemoteRequest) -> Option<RemoteRequest> {
         match (self, request) {
             (Self::NoFence, RemoteRequest::Claim(_) | RemoteRequest::Fence { .. })
+            | (Self::UnfencedOldSite, RemoteRequest::Claim(_))
             | (Self::NoAnnouncement, RemoteRequest::Announce { .. }) => None,
             (_, request) => Some(request),
         }

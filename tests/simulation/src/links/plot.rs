@@ -359,6 +359,20 @@ fn the_checks_find_planted_bugs_under_an_operator() {
 
 #[test]
 #[ignore = "long form: .ci/full planted"]
+fn the_checks_find_planted_bugs_after_a_switch() {
+    for (link_bug, sign) in [
+        (LinkFault::UnfencedOldSite, "the old site takes writes after a failover"),
+        (LinkFault::FencingRehearsal, "a rehearsal at site 1 has fenced"),
+        (LinkFault::UnaskedFailover, "a source that serves, without consent"),
+        (LinkFault::ForgottenDeletion, "mirrors the deleted"),
+    ] {
+        let plot = Plot { link_bug, twist: Twist::Operator, ..Plot::default() };
+        assert_found(plot, &[Feature::Link, Feature::Transactions], sign);
+    }
+}
+
+#[test]
+#[ignore = "long form: .ci/full planted"]
 fn the_checks_find_planted_bugs_of_the_store() {
     let features = [Feature::Tiering, Feature::Backups, Feature::Compaction, Feature::Transactions];
     for (store_bug, sign) in [(StoreBug::NoHolds, "the store lacks"), (StoreBug::NoAborts, "although its marker is")] {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
-use thalweg_messages::link::{LinkReply, LinkRequest};
+use thalweg_messages::link::{LinkReply, LinkRequest, Problem};
 use thalweg_text::escape::printable;
 
 use crate::cli::Global;
@@ -33,7 +33,7 @@ pub(crate) enum Command {
     Alter(define::Alter),
     /// Wait until the source is quiet and everything has arrived, then make the mirrors writable
     Promote(switch::Promote),
-    /// Make the mirrors writable now, without the source
+    /// Make the mirrors writable now, without the source, and fence that when it answers again
     Failover(switch::Failover),
     /// Make the old source a mirror of this cluster, after a promotion or a failover
     Failback(define::Failback),
@@ -43,7 +43,7 @@ pub(crate) enum Command {
     Drill(Named),
     /// Go on with partitions whose records the source has deleted before they were copied
     Resume(Selected),
-    /// Let producers write to topics of this cluster again that a promotion has fenced
+    /// Let producers write to topics of this cluster again that a promotion or a failover has fenced
     Unfence(Topics),
     /// Delete a link; promoted topics stay
     Delete(Delete),
@@ -105,15 +105,22 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Unfence(Topics { topics }) => {
             change(LinkRequest::Unfence { topics: topics.clone() }, |topics| format!("unfenced {topics}"))
         }
-        Command::Delete(Delete { name, with_mirrors }) => {
-            let request = LinkRequest::Delete { name: name.clone(), with_mirrors: *with_mirrors };
-            if *with_mirrors {
-                change(request, |topics| format!("deleted the link and {topics}"))
-            } else {
-                change(request, |_| "deleted the link".to_owned())
-            }
-        }
+        Command::Delete(Delete { name, with_mirrors }) => delete(global, name, *with_mirrors),
     }
+}
+
+fn delete(global: &Global, name: &str, with_mirrors: bool) -> Result<(), Failure> {
+    let mut cluster = connect(global)?;
+    let problems = status::of(&mut cluster, name).map(|status| status.problems).unwrap_or_default();
+    let is_unfenced = problems.iter().any(|line| Problem::is_among(line, &[Problem::Unfenced]));
+
+    let topics = topics_of(&mut cluster, LinkRequest::Delete { name: name.to_owned(), with_mirrors })?;
+    global.output().emit(&Changed { topics }, |changed| {
+        let mirrors = count(changed.topics.len() as u64, "topic");
+        let done = if with_mirrors { format!("deleted the link and {mirrors}") } else { "deleted the link".to_owned() };
+        let warning = if is_unfenced { "! the old site was not fenced, and takes writes if it returns\n" } else { "" };
+        format!("{warning}{done}\n")
+    })
 }
 
 pub(super) fn connect(global: &Global) -> Result<Cluster, Failure> {

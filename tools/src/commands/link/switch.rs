@@ -55,6 +55,9 @@ pub(crate) struct Failover {
     /// Fail over although a mirror has no consistent cut yet
     #[arg(long)]
     force: bool,
+    /// Leave the source alone: it may be serving, and is not fenced. `link follow` ends the rehearsal
+    #[arg(long)]
+    rehearsal: bool,
     #[command(flatten)]
     manner: Manner,
 }
@@ -87,8 +90,8 @@ pub(super) fn promote(global: &Global, arguments: &Promote) -> Result<(), Failur
 }
 
 pub(super) fn fail_over(global: &Global, arguments: &Failover) -> Result<(), Failure> {
-    let Failover { name, topics, max_age, force, manner } = arguments;
-    let kind = SwitchKind::Failover { max_age_ms: max_age.map(i64::unsigned_abs) };
+    let Failover { name, topics, max_age, force, rehearsal, manner } = arguments;
+    let kind = SwitchKind::Failover { max_age_ms: max_age.map(i64::unsigned_abs), is_rehearsal: *rehearsal };
     let accept = manner.accept.consent();
     let request =
         Switch { name: name.clone(), kind, topics: topics.clone(), is_forced: *force, accept, is_dry: manner.dry_run };

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use thalweg_messages::link::{LinkState, Stage};
+use thalweg_messages::link::{LinkState, MetadataVersion, Stage};
 use thalweg_messages::topics::RETENTION_PAUSED;
 use uuid::Uuid;
 
-use super::{Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, Succession, is_local_setting};
+use super::{
+    Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, SourceFence, Succession, is_local_setting,
+};
 use crate::metadata::{ClusterImage, Rejection, Topic};
 
 pub(super) type Applied = Result<(), Rejection>;
@@ -39,7 +41,7 @@ impl ClusterImage {
                     mirror.partitions.resize(count, MirrorPartition::default());
                 })
             }
-            LinkChange::Advance { link, topics, from, to, quiet_ms, as_of } => {
+            LinkChange::Advance { link, topics, from, to, quiet_ms, as_of, fences_source } => {
                 if as_of.is_some_and(|as_of| self.has_link_changed(&link, as_of)) {
                     return Ok(());
                 }
@@ -48,6 +50,10 @@ impl ClusterImage {
                     let mirror = self.topic_by_id(id).and_then(|topic| topic.mirror.as_ref());
                     if mirror.is_some_and(|mirror| mirror.link == link && from.contains(&mirror.stage)) {
                         self.advance_mirror(id, to, quiet_ms, &ends)?;
+                        if fences_source {
+                            let since = MetadataVersion(self.version);
+                            self.set_source_fence(&[id], Some(SourceFence::Owed { since }), since)?;
+                        }
                         if to == Stage::Promoted {
                             self.spare_topic(id);
                             has_promoted = true;
@@ -101,6 +107,11 @@ impl ClusterImage {
             }),
             LinkChange::Configure { id, settings } => self.change_active_mirror(id, |topic| configure(topic, settings)),
             LinkChange::Follow { link, mirrors, as_of } => self.follow_source(link, mirrors, as_of),
+            LinkChange::SetSourceFence { topics, fence, as_of } => self.set_source_fence(&topics, fence, as_of),
+            LinkChange::Readmit { link, topics } => {
+                self.readmit(&link, topics);
+                Ok(())
+            }
         }
     }
 
@@ -168,6 +179,7 @@ impl ClusterImage {
         for id in self.mirror_ids(name, |_| true) {
             self.change_topic(id, |topic| topic.mirror = None)?;
         }
+        self.readmit_all(name);
         self.links.remove(name);
         Ok(())
     }
@@ -184,6 +196,8 @@ impl ClusterImage {
             Some(mirror) if mirror.stage != Stage::Promoted => {
                 return refuse(format!("topic `{name}` is a mirror of link `{}`", mirror.link));
             }
+            // The link has decided before the topic was promoted and deleted.
+            _ if self.has_moved(&link.spec.name, &name) => return Ok(()),
             _ if !self.takes_mirrors(&link) => return refuse("the link takes no further topics".to_owned()),
             _ if there.is_some_and(|topic| *topic.name != name) => {
                 return refuse(format!("another topic has the id of `{name}`"));
@@ -197,6 +211,7 @@ impl ClusterImage {
 
     /// Turns a topic into a mirror.
     pub(super) fn begin_mirror(&mut self, link: &Link, new: NewMirror) -> Applied {
+        let began_ms = new.began_ms;
         let NewMirror { id, source_id, configs, mut partitions, is_returning, generation, known_settings, .. } = new;
         let version = self.version_for_links();
 
@@ -218,6 +233,8 @@ impl ClusterImage {
                 changed: version.unwrap_or_default(),
                 settings: known_settings.or((version.is_some() && !is_returning).then_some(configs)),
                 promoted_with: None,
+                began_ms,
+                source_fence: None,
             }));
         };
         self.change_topic(id, begin).map(drop)
@@ -236,7 +253,7 @@ impl ClusterImage {
     }
 
     /// Does nothing for a topic that is deleted or no mirror.
-    fn change_mirror(&mut self, id: Uuid, change: impl FnOnce(&mut Mirror)) -> Applied {
+    pub(super) fn change_mirror(&mut self, id: Uuid, change: impl FnOnce(&mut Mirror)) -> Applied {
         let Some(before) = self.topic_by_id(id).and_then(|topic| topic.mirror.clone()) else { return Ok(()) };
         let mut mirror = Mirror::clone(&before);
         change(&mut mirror);

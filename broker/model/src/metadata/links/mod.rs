@@ -1,6 +1,7 @@
 //! Cluster links and their mirrors in the metadata (ADR 0041).
 
 mod apply;
+mod moved;
 mod names;
 mod switches;
 #[cfg(test)]
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Claim, End, LinkSpec, LinkState, MetadataVersion, Stage, Stop, TopicGeneration};
 use uuid::Uuid;
 
+pub use self::moved::{MovedBy, MovedName};
 pub use self::names::{Reservations, is_local_setting, is_mirrorable};
 use super::{ClusterImage, ClusterLevel, Command, Topic};
 
@@ -74,6 +76,22 @@ pub struct Mirror {
     /// The topic's settings when it was promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted_with: Option<BTreeMap<String, String>>,
+    /// The date at which this copy began. This field and those after it need cluster level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began_ms: Option<i64>,
+    /// Present from a failover that was no rehearsal until its source is fenced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_fence: Option<SourceFence>,
+}
+
+/// The fence that the source of a failed-over topic lacks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum SourceFence {
+    /// The link sets it when the source answers. `since` is the version of the failover.
+    Owed { since: MetadataVersion },
+    /// The source has been part of another switch, so the link does not set it.
+    Withheld,
 }
 
 /// The switches that a topic has been through. It outlasts the links, and needs cluster level 6.
@@ -157,6 +175,9 @@ pub struct NewMirror {
     /// For a returning one: it is refused if a follower has announced itself after this version. Needs cluster level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<MetadataVersion>,
+    /// Needs cluster level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began_ms: Option<i64>,
 }
 
 /// Topics are named by their ids. The changes after `Fence` need cluster level 6.
@@ -202,6 +223,9 @@ pub enum LinkChange {
         /// Nothing moves if a mirror of the link has entered its stage after this version. Needs cluster level 6.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         as_of: Option<MetadataVersion>,
+        /// The topics that move owe their sources a fence. Needs cluster level 7.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        fences_source: bool,
     },
     Stop {
         id: Uuid,
@@ -248,6 +272,17 @@ pub enum LinkChange {
         mirrors: Vec<NewMirror>,
         as_of: MetadataVersion,
     },
+    /// Changes only failed-over topics whose copies have begun by the version `as_of`. Needs cluster level 7.
+    SetSourceFence {
+        topics: Vec<Uuid>,
+        fence: Option<SourceFence>,
+        as_of: MetadataVersion,
+    },
+    /// Lets the link copy these deleted topics again. Needs cluster level 7.
+    Readmit {
+        link: String,
+        topics: Vec<String>,
+    },
 }
 
 impl LinkChange {
@@ -283,12 +318,28 @@ impl Topic {
     pub fn active_mirror(&self) -> Option<&Arc<Mirror>> {
         self.mirror.as_ref().filter(|mirror| mirror.stage != Stage::Promoted)
     }
+
+    /// Whether a failover has ended the copying of the topic's link.
+    pub fn is_failed_over(&self) -> bool {
+        match self.mirror.as_ref().map(|mirror| mirror.stage) {
+            Some(Stage::Abandoned | Stage::Cutting) => true,
+            Some(Stage::Promoted) => self.succession.has_failed_over,
+            _ => false,
+        }
+    }
 }
 
 impl ClusterImage {
     /// The topics of a link, also the promoted ones.
     pub fn mirrors<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a Arc<Topic>, &'a Arc<Mirror>)> {
         self.topics.values().filter_map(move |topic| Some((topic, topic.mirror.as_ref().filter(|it| it.link == link)?)))
+    }
+
+    /// The link's failed-over topics whose sources may take writes. A failback has made those mirrors.
+    pub fn unfenced_sources<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a Topic, SourceFence)> {
+        let is_turned = self.links.get(link).is_some_and(|link| link.state == LinkState::Turned);
+        let mirrors = self.mirrors(link).take_while(move |_| !is_turned);
+        mirrors.filter_map(|(topic, mirror)| Some((&**topic, mirror.source_fence?)))
     }
 
     /// This version, if the cluster level lets links record versions and generations.

@@ -19,17 +19,23 @@ pub fn is_local_setting(key: &str) -> bool {
 }
 
 /// The names that links may need for mirrors. A topic that a client's request creates automatically would take one.
-pub struct Reservations<'a>(Vec<(&'a Link, Selection)>);
+pub struct Reservations<'a> {
+    image: &'a ClusterImage,
+    links: Vec<(&'a Link, Selection)>,
+}
 
 impl<'a> Reservations<'a> {
     pub fn of(image: &'a ClusterImage) -> Self {
         let links = image.links.values().filter(|link| link.spec.follows.topics && image.takes_mirrors(link));
-        Self(links.filter_map(|link| Some((&**link, Selection::parse(&link.spec.topics).ok()?))).collect())
+        let links = links.filter_map(|link| Some((&**link, Selection::parse(&link.spec.topics).ok()?)));
+        Self { image, links: links.collect() }
     }
 
     pub fn has(&self, topic: &str) -> bool {
-        self.0.iter().any(|(link, selection)| {
-            topic.strip_prefix(&link.spec.prefix).is_some_and(|name| is_mirrorable(name) && selection.has(name))
+        self.links.iter().any(|(link, selection)| {
+            let name = topic.strip_prefix(&link.spec.prefix);
+            let is_selected = name.is_some_and(|name| is_mirrorable(name) && selection.has(name));
+            is_selected && !self.image.has_moved(&link.spec.name, topic)
         })
     }
 }

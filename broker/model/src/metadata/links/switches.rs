@@ -8,7 +8,7 @@ use thalweg_messages::link::{Claim, End, FenceOwner, MetadataVersion, Stage, Top
 use uuid::Uuid;
 
 use super::apply::{Applied, refuse};
-use super::{Fence, Link, Mirror, NewMirror, Succession};
+use super::{Fence, Link, Mirror, NewMirror, SourceFence, Succession};
 use crate::metadata::{ClusterImage, Rejection, Topic};
 
 impl Topic {
@@ -48,6 +48,25 @@ impl ClusterImage {
             topic.mirror = Some(Arc::new(mirror));
         };
         self.change_topic(id, advance).map(drop)
+    }
+
+    pub(super) fn set_source_fence(
+        &mut self,
+        topics: &[Uuid],
+        fence: Option<SourceFence>,
+        as_of: MetadataVersion,
+    ) -> Applied {
+        for id in topics {
+            let Some(topic) = self.topic_by_id(*id).filter(|topic| topic.is_failed_over()) else { continue };
+            let Some(mirror) = topic.mirror.as_deref() else { continue };
+
+            // `link follow` or a repeated failover has overtaken the decision.
+            let is_owed_again = matches!(mirror.source_fence, Some(SourceFence::Owed { since }) if since > as_of);
+            if mirror.began <= as_of && !is_owed_again {
+                self.change_mirror(*id, |mirror| mirror.source_fence = fence)?;
+            }
+        }
+        Ok(())
     }
 
     /// Without its mirror, a fenced source would leave the topic without a writer.

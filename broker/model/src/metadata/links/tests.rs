@@ -38,7 +38,15 @@ fn advance(from: Stage, to: Stage) -> LinkChange {
 
 fn advance_as_of(from: Stage, to: Stage, as_of: Option<MetadataVersion>) -> LinkChange {
     let topics = vec![(TOPIC, vec![End { offset: 9, stable: 4 }])];
-    LinkChange::Advance { link: "east".to_owned(), topics, from: vec![from], to, quiet_ms: 0, as_of }
+    LinkChange::Advance {
+        link: "east".to_owned(),
+        topics,
+        from: vec![from],
+        to,
+        quiet_ms: 0,
+        as_of,
+        fences_source: false,
+    }
 }
 
 fn history() -> [LinkChange; 7] {
@@ -247,4 +255,55 @@ fn full_metadata_admits_the_link_of_a_failback_and_the_set_aside_topic_of_a_swit
     assert_eq!(image.growth_bytes(&topic("t.set-aside", 1)), 0);
     assert!(image.growth_bytes(&topic("t.set-aside", 2)) > 0);
     assert!(image.growth_bytes(&topic("s.set-aside", 1)) > 0);
+}
+
+fn at_level_7(changes: impl IntoIterator<Item = LinkChange>) -> ClusterImage {
+    let mut image = ClusterImage { level: ClusterLevel::SAFEGUARDS, ..ClusterImage::default() };
+    let directory_id = Uuid::nil();
+    image
+        .apply(Command::RegisterBroker { node_id: 1, endpoints: Vec::new(), rack: None, rpc: None, directory_id })
+        .unwrap();
+    for change in changes {
+        image.apply(change.into()).unwrap();
+    }
+    image
+}
+
+#[test]
+fn a_promoted_topic_that_is_deleted_gets_no_mirror_until_it_is_readmitted() {
+    let mut image = at_level_7([create(1), add(), advance(Stage::Following, Stage::Promoted)]);
+    image.apply(Command::DeleteTopic { id: TOPIC }).unwrap();
+
+    let mut restored = ClusterImage::default();
+    image.records().for_each(|record| restored.restore(record));
+    restored.apply(add().into()).unwrap();
+    assert!(restored.topic("t").is_none());
+    assert!(!Reservations::of(&restored).has("t"), "its application may create it again");
+
+    restored.apply(LinkChange::Readmit { link: "east".to_owned(), topics: vec!["t".to_owned()] }.into()).unwrap();
+    restored.apply(add().into()).unwrap();
+    restored.apply(Command::DeleteTopic { id: TOPIC }).unwrap();
+    assert!(!restored.has_moved("east", "t"), "a deleted mirror is copied again");
+}
+
+#[test]
+fn only_a_failover_that_says_so_owes_a_fence() {
+    let owed = |image: &ClusterImage| image.unfenced_sources("east").count();
+    let failover = |fences_source| LinkChange::Advance {
+        link: "east".to_owned(),
+        topics: vec![(TOPIC, Vec::new())],
+        from: vec![Stage::Following],
+        to: Stage::Abandoned,
+        quiet_ms: 0,
+        as_of: None,
+        fences_source,
+    };
+    assert_eq!(owed(&at_level_7([create(1), add(), failover(false)])), 0);
+
+    let mut image = at_level_7([create(1), add(), failover(true), advance(Stage::Abandoned, Stage::Promoted)]);
+    let settle = |as_of| LinkChange::SetSourceFence { topics: vec![TOPIC], fence: None, as_of: MetadataVersion(as_of) };
+    image.apply(settle(1).into()).unwrap();
+    assert_eq!(owed(&image), 1, "it was decided before this failover");
+    image.apply(settle(image.version).into()).unwrap();
+    assert_eq!(owed(&image), 0);
 }

@@ -84,9 +84,13 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
                 SwitchKind::Failover { .. } => "link.failover",
             };
             let topics = switch.topics.as_deref().unwrap_or(".*");
-            with_consent(link(action, &switch.name), &switch.accept)
+            let entry = with_consent(link(action, &switch.name), &switch.accept)
                 .with("topics", topics)
-                .with("forced", switch.is_forced)
+                .with("forced", switch.is_forced);
+            match switch.kind {
+                SwitchKind::Failover { is_rehearsal: true, .. } => entry.with("rehearsal", true),
+                _ => entry,
+            }
         }
         LinkRequest::Follow(follow) if !follow.is_dry => {
             let entry = with_consent(link("link.follow", &follow.name), &follow.accept);

@@ -2,6 +2,7 @@
 
 pub(super) mod cuts;
 pub(super) mod groups;
+pub(super) mod live_source;
 pub(super) mod log_start;
 pub(super) mod retention;
 pub(super) mod rules;

@@ -292,6 +292,7 @@ fn metadata(image: &ClusterImage) -> Point {
             | ImageRecord::Broker { .. }
             | ImageRecord::Topic { .. }
             | ImageRecord::Link { .. }
+            | ImageRecord::Moved { .. }
             | ImageRecord::Spared { .. }
             | ImageRecord::Remote { .. } => {}
         }

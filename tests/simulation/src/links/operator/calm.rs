@@ -24,6 +24,7 @@ pub(super) fn check(sites: &mut Sites) -> Verdict {
         sites.runs.iter().all(|run| run.model.image().mirrors(LINK).all(|(_, mirror)| is_resting(mirror.stage)))
     })?;
 
+    check_old_sites(sites)?;
     check_served(sites)?;
     for site in 0..SITES_MAX {
         HEALTHY_TOPICS.iter().try_for_each(|name| check_cuts_advance(sites, site, name))?;
@@ -35,6 +36,12 @@ pub(super) fn check(sites: &mut Sites) -> Verdict {
     let site = sites.runs[EAST].below(SITES_MAX);
     world::revoke_a_rule(sites, site);
     sites.wire.entries.borrow().verdict()
+}
+
+fn check_old_sites(sites: &mut Sites) -> Verdict {
+    sites.until("the old site takes writes after a failover", |sites| {
+        sites.watch.as_ref().unwrap().unfenced_original().is_none()
+    })
 }
 
 fn check_served(sites: &mut Sites) -> Verdict {

@@ -75,7 +75,10 @@ fn request(run: &mut Run, site: usize, verb: Verb) -> LinkRequest {
         Delete => LinkRequest::Delete { name, with_mirrors: run.random.one_in(3) },
         Promote => switching(SwitchKind::Promotion { quiet_ms: run.random.below(2) * 2000 }),
         Cancel => LinkRequest::Cancel { name },
-        FailOver => switching(SwitchKind::Failover { max_age_ms: run.random.one_in(4).then_some(5000) }),
+        FailOver => switching(SwitchKind::Failover {
+            max_age_ms: run.random.one_in(4).then_some(5000),
+            is_rehearsal: run.random.one_in(3),
+        }),
         FailBack => failback(if run.random.one_in(8) { other } else { site }),
         Verb::Follow => {
             let from = run.random.one_in(3).then(|| other.to_string());

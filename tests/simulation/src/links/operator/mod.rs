@@ -6,12 +6,15 @@
 //! | trouble holds up only itself | `calm::check_cuts_advance` |
 //! | transactions are whole | `watch::check_whole`, `calm::check_offsets_are_whole` |
 //! | at most one site takes writes, and one does | `Watch::check_writers`, `calm::check_served` |
+//! | a failover fences the old site, and a rehearsal does not | `calm::check_old_sites`, `Moves::check_fences_are_wanted` |
+//! | a promoted topic that is deleted stays deleted | `Moves::check_deleted_stay` |
 //! | success means that everything has moved | `Watch::check_sealed`, `Watch::check_complete` |
 //! | a rewind reaches all that depends on the log | `calm::check_readers`, `calm::check_nothing_lost` |
 //! | the site that serves owns its state | `SimEntries::copy` |
 
 mod calm;
 mod commands;
+mod moves;
 mod opening;
 mod watch;
 mod world;
@@ -119,6 +122,7 @@ fn send(sites: &mut Sites, site: usize, request: LinkRequest) {
     tracing::info!(site, ?request, "the operator gives a command");
     let promised = sites.watch.as_mut().unwrap().note_request(&sites.runs, site, &request);
     sites.runs[site].model.seen.note(Count::LinkCommands);
+    let request = sites.wire.fault.alter_command(request);
 
     let (wire, held) = (Rc::clone(&sites.wire), Rc::clone(&sites.wire.under_way));
     let work = move |_, cores| async move {

@@ -1,15 +1,19 @@
 //! The first commands of a run. They build a situation that random commands reach too seldom, and add no check.
 
-use thalweg_messages::link::{Follow, LinkRequest, SwitchKind};
+use thalweg_messages::link::{Follow, LinkRequest, Switch, SwitchKind};
+use thalweg_messages::loss::LossKind;
+use thalweg_model::metadata::{Command, LinkChange};
 
 use super::{NORTH, await_answers, calm, commands, send, world};
 use crate::links::sites::Sites;
-use crate::links::{EAST, TOPICS, WEST, failback, following, switch};
+use crate::links::{EAST, FAILOVER, LINK, LinkFault, TOPICS, WEST, failback, following, switch};
 use crate::model::Verdict;
 use crate::run::Run;
 
 /// Enough for records in each topic, and for several transactions.
 const WORK_ROUNDS: usize = 100;
+/// No transaction writes it, and no check needs it.
+const RESET_TOPIC: &str = "side-2";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Opening {
@@ -29,10 +33,14 @@ pub(crate) enum Opening {
     Crossing,
     /// A standby fails over after its source has lost power, and with it a cached batch that was copied.
     LostCache,
+    /// A standby fails over while it is cut off, and then reaches its source again.
+    Outage,
+    /// One topic is promoted, and deleted.
+    Reset,
 }
 
 impl Opening {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::Trouble,
         Self::TroubleInChain,
         Self::PlannedSwitch,
@@ -41,6 +49,8 @@ impl Opening {
         Self::Revocation,
         Self::Crossing,
         Self::LostCache,
+        Self::Outage,
+        Self::Reset,
     ];
 
     /// Half of the runs have none.
@@ -53,7 +63,7 @@ impl Opening {
     }
 
     pub(super) fn play(self, sites: &mut Sites) -> Verdict {
-        let failover = LinkRequest::Switch(switch(SwitchKind::Failover { max_age_ms: None }));
+        let failover = LinkRequest::Switch(switch(FAILOVER));
         let promotion = LinkRequest::Switch(switch(SwitchKind::Promotion { quiet_ms: 0 }));
         let follow = LinkRequest::Follow(Follow { is_forced: true, ..following() });
 
@@ -79,7 +89,9 @@ impl Opening {
                 command(sites, WEST, promotion)
             }
             Self::Rehearsal => {
-                command(sites, WEST, failover)?;
+                fail_over_without_consent(sites)?;
+                let rehearsal = SwitchKind::Failover { max_age_ms: None, is_rehearsal: true };
+                command(sites, WEST, LinkRequest::Switch(switch(rehearsal)))?;
                 sites.calm_rounds(WORK_ROUNDS)?;
                 calm::check(sites)?;
                 command(sites, WEST, follow)
@@ -100,6 +112,12 @@ impl Opening {
                 calm::check(sites)?;
                 command(sites, WEST, failover)
             }
+            Self::Outage => {
+                sites.watch.as_mut().unwrap().may_lack_ties = true;
+                sites.wire.isolated.set(Some(WEST));
+                command(sites, WEST, failover)
+            }
+            Self::Reset => reset_promoted_topic(sites),
             Self::Crossing => {
                 command(sites, WEST, failover)?;
                 send(sites, WEST, failback(WEST));
@@ -108,6 +126,42 @@ impl Opening {
             }
         }
     }
+}
+
+/// The source serves. The watch is not told of the command, which must have no effect.
+fn fail_over_without_consent(sites: &mut Sites) -> Verdict {
+    let usual = switch(FAILOVER);
+    let kinds = LossKind::ALL.into_iter().filter(|kind| usual.accept.accepts(*kind) && *kind != LossKind::LiveSource);
+    let request = LinkRequest::Switch(Switch { accept: kinds.collect(), is_forced: true, ..usual });
+    let request = sites.wire.fault.alter_command(request);
+
+    sites.operate(WEST, move |site| {
+        let request = request.clone();
+        async move {
+            let _ = thalweg_link::answer(&site, request).await;
+            Ok(())
+        }
+    })?;
+    sites.calm_rounds(WORK_ROUNDS)?;
+
+    if sites.runs[WEST].model.image().mirrors(LINK).any(|(topic, _)| topic.is_failed_over()) {
+        return Err("a failover has left a source that serves, without consent".to_owned());
+    }
+    Ok(())
+}
+
+fn reset_promoted_topic(sites: &mut Sites) -> Verdict {
+    let promotion = switch(SwitchKind::Promotion { quiet_ms: 0 });
+    command(sites, WEST, LinkRequest::Switch(Switch { topics: Some(RESET_TOPIC.to_owned()), ..promotion }))?;
+
+    let Some(id) = sites.runs[WEST].model.image().topic(RESET_TOPIC).map(|topic| topic.id) else { return Ok(()) };
+    world::tell(&sites.runs[WEST], Command::DeleteTopic { id });
+    if sites.wire.fault == LinkFault::ForgottenDeletion {
+        let forget = LinkChange::Readmit { link: LINK.to_owned(), topics: vec![RESET_TOPIC.to_owned()] };
+        world::tell(&sites.runs[WEST], forget.into());
+    }
+    sites.calm_rounds(WORK_ROUNDS)?;
+    calm::check(sites)
 }
 
 fn work_in_trouble(sites: &mut Sites, source: usize) -> Verdict {

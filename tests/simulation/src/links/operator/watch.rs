@@ -8,6 +8,7 @@ use thalweg_messages::link::{LinkRequest, LinkState, Stage, Switch, SwitchKind, 
 use thalweg_model::metadata::{ClusterImage, Topic};
 use uuid::Uuid;
 
+use super::moves::Moves;
 use super::{FIRST_SIDE_TOPICS, is_watched, source_of, takes_writes};
 use crate::links::{LINK, SITES_MAX, TOPICS};
 use crate::model::{Records, Verdict};
@@ -25,6 +26,7 @@ pub(crate) struct Watch {
     /// These topics may have a second writer.
     failed_over: BTreeSet<Uuid>,
     has_unfenced: bool,
+    moves: Moves,
     /// The operator has done without a cut, or has moved only one of the transactor's topics.
     may_be_torn: bool,
     /// A message or a link may have been lost, and with it the ties of commits that the middle of a chain has.
@@ -69,6 +71,7 @@ impl Watch {
 
     pub(super) fn note_request(&mut self, runs: &[Run], site: usize, request: &LinkRequest) -> Option<Answer> {
         let image = runs[site].model.image();
+        self.moves.note_request(site, request);
         match request {
             LinkRequest::Unfence { .. } => self.has_unfenced = true,
             LinkRequest::Switch(Switch { kind: SwitchKind::Failover { .. }, is_forced, is_dry: false, .. }) => {
@@ -96,6 +99,7 @@ impl Watch {
         }
         let before = std::mem::replace(&mut self.images[site], Rc::clone(&image));
         self.note_changes(site, &before, &image);
+        self.moves.observe(&self.images, site, &before)?;
 
         let stage_before = |topic: &Topic| before.topic_by_id(topic.id).and_then(|topic| stage_of(topic));
         let has_entered = |topic: &Topic, stage| stage_of(topic) == Some(stage) && stage_before(topic) != Some(stage);
@@ -146,15 +150,19 @@ impl Watch {
         }
     }
 
+    /// A topic that the old site takes writes for, although a failover should have fenced it.
+    pub(super) fn unfenced_original(&self) -> Option<String> {
+        if self.has_unfenced { None } else { self.moves.second_writer(&self.images) }
+    }
+
     fn check_writers(&self) -> Verdict {
         if self.has_unfenced {
             return Ok(());
         }
-        let is_excused = |id| self.deleted.contains(&id) || self.failed_over.contains(&id);
         let mut writers = BTreeMap::new();
         for (site, image) in self.images.iter().enumerate() {
             let writable = image.topics.values().filter(|topic| is_watched(topic) && takes_writes(topic));
-            for topic in writable.filter(|topic| !is_excused(topic.id)) {
+            for topic in writable.filter(|topic| !self.failed_over.contains(&topic.id)) {
                 if let Some(other) = writers.insert(topic.id, site) {
                     return Err(format!("sites {other} and {site} both take writes for {}", topic.name));
                 }

@@ -1,0 +1,95 @@
+//! Fences the old site after a failover, as soon as it answers.
+
+use std::collections::BTreeMap;
+
+use thalweg_messages::link::{MetadataVersion, Problem};
+use thalweg_model::metadata::{ClusterImage, Link, LinkChange, SourceFence, Topic};
+
+use super::Lead;
+use crate::life::old_site::{OldSite, Verdict};
+use crate::limits::FENCE_INTERVAL;
+use crate::remote::{self, FenceOrder};
+use crate::{Error, Result, Site, SourceCluster};
+
+const NO_FENCES: &str = "only a Thalweg cluster can be fenced; stop its producers, and delete the link";
+
+pub(super) async fn run<S: Site>(lead: &Lead<S>) {
+    // Its requests must not wait behind those of other tasks.
+    let source = lead.site.source(&lead.link);
+    loop {
+        let outcome = match lead.current() {
+            Some(link) => fence_old_site(&lead.site, &source, &link).await,
+            None => Ok(()),
+        };
+        lead.note(Problem::Unfenced, outcome);
+        lead.site.sleep(FENCE_INTERVAL).await;
+    }
+}
+
+/// Empty if another link has taken the name.
+fn unfenced<'a>(image: &'a ClusterImage, link: &'a Link) -> Vec<(&'a Topic, SourceFence)> {
+    let name = link.spec.name.as_str();
+    if image.links.get(name).is_none_or(|current| current.id != link.id) {
+        return Vec::new();
+    }
+    image.unfenced_sources(name).collect()
+}
+
+/// Sets the fences that the link's failovers owe.
+///
+/// # Errors
+/// While a topic's source is not known to be fenced.
+pub(crate) async fn fence_old_site(site: &impl Site, source: &impl SourceCluster, link: &Link) -> Result<()> {
+    if unfenced(&site.image(), link).is_empty() {
+        return Ok(());
+    }
+    if !link.is_thalweg {
+        return Err(Error::Invalid(NO_FENCES.to_owned()));
+    }
+    let roles = remote::roles(source, link, false).await?.unwrap_or_default();
+
+    // The source may have taken long to answer, and an operator may have undone the failover meanwhile.
+    let image = site.image();
+    let own_cluster = site.cluster_id();
+
+    let mut due = BTreeMap::<MetadataVersion, Vec<&Topic>>::new();
+    let mut settled = Vec::new();
+    let mut withheld = Vec::new();
+    let mut outcome = Ok(());
+    for (topic, fence) in unfenced(&image, link) {
+        let role = roles.get(link.source_name(&topic.name));
+        match OldSite::new(link, &own_cluster, topic, role).judge(fence) {
+            Verdict::Fence(since) => due.entry(since).or_default().push(topic),
+            Verdict::Settle => settled.push(topic),
+            Verdict::Withhold(rival) => {
+                if fence != SourceFence::Withheld {
+                    withheld.push(topic);
+                }
+                let reason = format!("its `{}` is left alone, because {rival}", link.source_name(&topic.name));
+                outcome = outcome.and(Err(Error::Invalid(reason)));
+            }
+        }
+    }
+    record(site, &image, &withheld, Some(SourceFence::Withheld)).await?;
+
+    for (since, topics) in due {
+        match FenceOrder::new(link, &topics, Some(&roles), since, true).send(source, link).await {
+            Ok(()) => {
+                tracing::warn!(link = link.spec.name, topics = topics.len(), "a link has fenced the old site");
+                settled.extend(topics);
+            }
+            Err(error) => outcome = Err(error),
+        }
+    }
+    record(site, &image, &settled, None).await?;
+    outcome
+}
+
+async fn record(site: &impl Site, image: &ClusterImage, topics: &[&Topic], fence: Option<SourceFence>) -> Result<()> {
+    if topics.is_empty() {
+        return Ok(());
+    }
+    let topics = topics.iter().map(|topic| topic.id).collect();
+    let as_of = MetadataVersion(image.version);
+    site.submit(vec![LinkChange::SetSourceFence { topics, fence, as_of }.into()]).await
+}

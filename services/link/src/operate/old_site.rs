@@ -1,0 +1,86 @@
+//! The part of a failover's plan that concerns the old site. `lead::fence` carries it out.
+
+use thalweg_messages::link::{LinkState, MetadataVersion};
+use thalweg_messages::loss::Loss;
+use thalweg_model::metadata::{ClusterLevel, LinkChange, SourceFence};
+
+use super::Switching;
+use super::failover::is_unswitched;
+use super::losses::live_source::{self, LiveSource};
+use crate::status::{Seen, View};
+use crate::{Result, Site};
+
+pub(super) struct Fencing<'a> {
+    view: &'a View,
+    is_rehearsal: bool,
+    /// The mirrors that this command leaves their sources with.
+    leaving: Vec<Seen<'a>>,
+    source: LiveSource,
+}
+
+impl<'a> Fencing<'a> {
+    /// A failover that is repeated in earnest also takes the topics of a rehearsal, and those whose fence is withheld.
+    pub(super) async fn plan(site: &impl Site, switching: &Switching<'a>, is_rehearsal: bool) -> Self {
+        let view = switching.view;
+        let may_repeat = !is_rehearsal && view.link.state != LinkState::Turned;
+        let is_repeated = |seen: &Seen<'_>| {
+            let is_owed = matches!(seen.mirror.source_fence, Some(SourceFence::Owed { .. }));
+            may_repeat && seen.topic.is_failed_over() && seen.topic.fence.is_none() && !is_owed
+        };
+        let mut leaving = switching.selected.clone();
+        leaving.retain(|seen| is_unswitched(seen) || is_repeated(seen));
+
+        let source =
+            if is_rehearsal { LiveSource::default() } else { live_source::find(site, &view.link, &leaving).await };
+        Self { view, is_rehearsal, leaving, source }
+    }
+
+    pub(super) fn is_on(&self) -> bool {
+        !self.is_rehearsal && self.view.image.level >= ClusterLevel::SAFEGUARDS
+    }
+
+    pub(super) fn losses(&self) -> &[Loss] {
+        &self.source.losses
+    }
+
+    pub(super) fn note(&self) -> Option<&'static str> {
+        if self.leaving.is_empty() {
+            return None;
+        }
+        Some(if self.is_rehearsal {
+            "this is a rehearsal: the source is not fenced, and `thalweg link follow` mirrors it again"
+        } else if !self.view.link.is_thalweg {
+            "the old site cannot be fenced, because it is no Thalweg cluster; keep its producers stopped"
+        } else if !self.is_on() {
+            "the old site is not fenced, because this cluster is below level 7; keep its producers stopped"
+        } else {
+            "the old site is fenced as soon as it answers, and then refuses writes to these topics"
+        })
+    }
+
+    /// Precedes the mirrors' change of stage, which gives the others their fences.
+    pub(super) async fn prepare(&self, site: &impl Site) -> Result<()> {
+        if !self.is_on() {
+            return Ok(());
+        }
+
+        // A source that was promoted a moment ago would otherwise count as switched after this failover.
+        let mut commands = Vec::new();
+        for seen in self.leaving.iter().filter(|seen| is_unswitched(seen)) {
+            let role = self.source.roles.as_ref().and_then(|roles| roles.get(seen.source_name));
+            let Some(role) = role.filter(|role| role.id == seen.mirror.source_id) else { continue };
+            if role.generation > seen.topic.succession.generation {
+                commands.push(LinkChange::Learn { id: seen.topic.id, generation: role.generation }.into());
+            }
+        }
+
+        let repeated = self.leaving.iter().filter(|seen| !is_unswitched(seen));
+        let topics: Vec<_> = repeated.map(|seen| seen.topic.id).collect();
+        if !topics.is_empty() {
+            let as_of = MetadataVersion(self.view.image.version);
+            let fence = Some(SourceFence::Owed { since: as_of });
+            commands.push(LinkChange::SetSourceFence { topics, fence, as_of }.into());
+        }
+        if commands.is_empty() { Ok(()) } else { site.submit(commands).await }
+    }
+}

@@ -1,0 +1,91 @@
+//! After a failover one site takes writes, and a rehearsal changes nothing at the source.
+
+use super::switches::mirrored;
+use super::{Site, becomes, numbers, one};
+use crate::{records, wire};
+
+const UNFENCED: &str = "the old site is not fenced";
+
+fn is_fenced(site: &Site, topic: &str) -> bool {
+    let response = wire::Client::connect(&site.bootstrap).ask(9, &records::produce(topic, records::batch(b"probe")));
+    let reason = &response.responses[0].partition_responses[0].error_message;
+    reason.as_ref().is_some_and(|reason| reason.contains("the topic is fenced"))
+}
+
+fn await_settled(site: &Site) {
+    becomes(false, || site.run("link status").contains(UNFENCED));
+}
+
+#[test]
+fn the_old_site_is_fenced_once_when_it_returns() {
+    let ((mut source, east), (node, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    source.kill9();
+
+    assert!(west.run("link failover east --topics orders").contains("fenced as soon as it answers"));
+    west.says("link status", UNFENCED);
+    becomes(true, || node.admin_get("/metrics").unwrap().1.contains("link_unfenced_topics{link=\"east\"} 1"));
+
+    source.restart();
+    becomes(true, || is_fenced(&east, "orders"));
+    await_settled(&west);
+    east.write("other", &numbers(0..1));
+
+    east.run("link unfence --topics orders");
+    west.await_cut();
+    east.write("orders", &numbers(5..6));
+}
+
+#[test]
+fn a_source_that_serves_is_fenced_only_with_consent() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.refuses("link failover east --force", "--accept live-source");
+
+    west.run("link failover east --rehearsal");
+    east.write("orders", &numbers(5..6));
+    west.says("link status", "a producer may still write there");
+    assert!(!is_fenced(&east, "orders"));
+
+    // The rehearsal becomes a failover, which is then undone.
+    west.refuses("link failover east", "the source still serves it");
+    west.run("link failover east --accept live-source");
+    becomes(true, || is_fenced(&east, "orders"));
+    west.run("link follow east --force");
+    becomes(false, || is_fenced(&east, "orders"));
+}
+
+#[test]
+fn a_second_standby_is_told_that_the_first_has_taken_over() {
+    let ((_east, east), (_west, west), (_north, north)) = (one(), one(), one());
+    mirrored(&east, &west);
+    north.mirror(&east);
+    north.await_cut();
+    west.run("link promote east --quiet 0s");
+
+    north.refuses("link failover east", "two clusters could take writes");
+    north.run("link failover east --accept live-source");
+    north.says("link status", "of another standby has taken it over");
+
+    east.run("link unfence --topics orders");
+    north.says("link status", "another cluster had taken it over meanwhile");
+    assert!(!is_fenced(&east, "orders"));
+    assert!(north.run("link delete east").contains("the old site was not fenced"));
+}
+
+#[test]
+fn a_promoted_topic_that_is_deleted_stays_deleted() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link promote east --topics orders --quiet 0s");
+    west.run("topic delete orders");
+
+    east.run("topic create later");
+    assert!(!west.says("topic list", "later").contains("orders"));
+
+    west.run("link follow east --topics orders");
+    west.await_equal(&east, "orders", 0);
+    becomes(false, || is_fenced(&east, "orders"));
+}
