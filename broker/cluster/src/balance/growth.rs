@@ -101,7 +101,7 @@ fn shortfalls<'a>(image: &'a ClusterImage, config: &'a Config) -> Vec<Shortfall<
 
 /// A move or a recovery finishes first.
 fn may_grow(info: &PartitionInfo) -> bool {
-    !info.is_reassigning() && !info.lacks_replicas() && !info.recovery.awaits_store
+    !info.is_reassigning() && !info.lacks_replicas() && !info.recovery.is_closed()
 }
 
 /// Each with its setting. A user's topic from an older release may have a name that is reserved now.

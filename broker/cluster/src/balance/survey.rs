@@ -69,7 +69,7 @@ impl Survey {
             unpreferred: Vec::new(),
             is_alone_in_preferred_rack: false,
             is_moving: info.is_reassigning() && arrives,
-            is_stuck: !has_leader || info.recovery.awaits_store,
+            is_stuck: !has_leader || info.recovery.is_closed(),
             // A recovered partition returns to its former nodes first.
             replicas_rest: info.is_pinned
                 || !info.kept_of.is_empty()

@@ -26,7 +26,7 @@ impl Peers {
     #[inline]
     pub fn leader_of(&self, info: &PartitionInfo) -> Leader {
         let leader = info.leadership.leader();
-        let serves = |node: &NodeId| !self.is_down(*node) && !info.recovery.awaits_store;
+        let serves = |node: &NodeId| !self.is_down(*node) && !info.recovery.is_closed();
         Leader { node: leader.node.filter(serves), ..leader }
     }
 

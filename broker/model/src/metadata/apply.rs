@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use thalweg_messages::admin::NodeState;
+use thalweg_protocol::{LeaderEpoch, TimestampMs};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use uuid::Uuid;
 
@@ -102,10 +103,14 @@ impl ClusterImage {
             Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term, from_store } => {
                 let version = self.advance_to_incarnation_of(node_id);
                 let is_same_directory = self.directory_of(node_id) == directory_id;
+                // A mirror gets the same records from its source again.
+                let is_mirror = self.topic_by_id(id).is_some_and(|topic| topic.copies_its_source());
+                let forks = self.level >= ClusterLevel::SAFEGUARDS && !is_mirror;
                 self.change_partition(id, partition, |info| {
                     if info.assigned == assigned && is_same_directory {
                         info.recover(node_id, directory_id, Term(term), version);
                         info.recovery.awaits_store = from_store;
+                        info.recovery.awaits_fork = forks;
                     }
                 })
             }
@@ -114,6 +119,9 @@ impl ClusterImage {
                     info.recovery.awaits_store = false;
                 }
             }),
+            Command::Fork { step, known_epoch, date_ms } => {
+                self.fork(step, LeaderEpoch(known_epoch), TimestampMs(date_ms))
+            }
             Command::KeepReplica { id, partition, node_id, assigned } => {
                 let version = self.version;
                 self.change_partition(id, partition, |info| {
@@ -363,6 +371,7 @@ impl ClusterImage {
         }
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
             self.groups.remove(&info.group);
+            self.forked.remove(&(info.forks.last_number(), info.group));
         }
         self.topics_version = self.version;
         Ok(Outcome::Done)

@@ -9,7 +9,7 @@ use thalweg_messages::admin::NodeState;
 use thalweg_messages::spared::SparedItem;
 use uuid::Uuid;
 
-use crate::metadata::{ClusterLevel, Generation, LinkChange, RemoteCommand, SecurityChange};
+use crate::metadata::{ClusterLevel, ForkStep, Generation, LinkChange, RemoteCommand, SecurityChange};
 
 impl Command {
     /// A no-op used as a barrier: after its outcome arrives, the proposer has all earlier commands.
@@ -103,6 +103,14 @@ pub enum Command {
         id: Uuid,
         partition: i32,
         incarnation: u64,
+    },
+    /// Carries out a step that starts another history of some partitions, and records their forks. Requires cluster
+    /// level 7.
+    Fork {
+        step: ForkStep,
+        /// The highest leader epoch that the proposer knows of the other history.
+        known_epoch: i32,
+        date_ms: i64,
     },
     /// Records that a node was down when partitions were about to be created. It creates no replicas of them until it
     /// has registered again. Requires cluster level 5.

@@ -10,7 +10,8 @@ use thalweg_messages::topics::{RETENTION_PAUSED, SCHEMAS_TOPIC};
 use uuid::Uuid;
 
 use super::{
-    ClusterImage, Command, DelegationToken, Link, LinkChange, RemoteCommand, ScramCredential, SecurityChange, Topic,
+    ClusterImage, Command, DelegationToken, ForkStep, Link, LinkChange, RemoteCommand, ScramCredential, SecurityChange,
+    Topic,
 };
 use crate::quota::find::QuotaEntity;
 use crate::security::acl::Acl;
@@ -66,6 +67,9 @@ impl ClusterImage {
                 growth_of_settings(current.map(|it| &**it), ITEM_BYTES + name.len(), set, unset)
             }
             Command::IfUnchanged { change, .. } => self.growth_bytes(change),
+            Command::Fork { step: ForkStep::Remote(change), .. } => {
+                self.growth_bytes(&Command::from(RemoteCommand::clone(change)))
+            }
             Command::ChangeSecurity { change } => self.growth_of_security(change),
             Command::ChangeLink { change } => self.growth_of_links(change),
             Command::RegisterBroker { .. }
@@ -77,6 +81,7 @@ impl ClusterImage {
             | Command::LoseCores { .. }
             | Command::RecoverPartition { .. }
             | Command::ResumePartition { .. }
+            | Command::Fork { .. }
             | Command::MarkAbsent { .. }
             | Command::KeepReplica { .. }
             | Command::GoOnAlone { .. }

@@ -1,6 +1,6 @@
 //! Generations: forced recoveries of the metadata after a lost majority.
 //!
-//! A recovery forks the metadata into two *lines*: the kept one, and the one that the lost nodes committed. Both give
+//! A recovery splits the metadata into two *lines*: the kept one, and the one that the lost nodes committed. Both give
 //! out group ids and incarnations.
 
 use serde::{Deserialize, Serialize};
@@ -86,7 +86,7 @@ const INCARNATION_MODULUS: u64 = 4093;
 /// The point from which a recovery continued. Commands that the lost nodes committed after it are missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Fork {
+pub struct Branch {
     version: u64,
     group: u64,
     /// The kept log had the groups after this one only in its uncommitted end. Absent below cluster level 6.
@@ -97,8 +97,8 @@ pub struct Fork {
     range_start: Option<u64>,
 }
 
-impl Fork {
-    /// The value from which a counter continues after this fork.
+impl Branch {
+    /// The value from which a counter continues after this branch.
     fn resume(&self, counter: u64) -> u64 {
         (counter + u64::from(UNSEEN_MAX)).max(self.range_start.unwrap_or(0))
     }
@@ -117,27 +117,27 @@ impl ClusterImage {
 
     /// Whether a lost line may have given out this group id.
     pub fn may_be_lost_group(&self, group: GroupId) -> bool {
-        let is_before = |fork: &Fork| group.0 <= fork.resume(fork.group);
-        let may_be_of_unknown_fork = !self.has_all_forks() && self.forks.last().is_some_and(is_before);
-        may_be_of_unknown_fork || self.forks.iter().any(|fork| fork.may_have_lost(group))
+        let is_before = |branch: &Branch| group.0 <= branch.resume(branch.group);
+        let may_be_of_unknown_branch = !self.has_all_branches() && self.branches.last().is_some_and(is_before);
+        may_be_of_unknown_branch || self.branches.iter().any(|branch| branch.may_have_lost(group))
     }
 
     /// The kept log of a recovery lacks an earlier one if its node had missed that, or was still rejoining.
-    fn has_all_forks(&self) -> bool {
-        self.forks.len() as u64 == u64::from(self.generation.number)
+    fn has_all_branches(&self) -> bool {
+        self.branches.len() as u64 == u64::from(self.generation.number)
     }
 
     /// Whether a lost line may have started this incarnation.
     pub fn may_be_lost_incarnation(&self, incarnation: Incarnation) -> bool {
-        let precedes = |fork: &Fork| incarnation.0 <= fork.resume(fork.version);
-        incarnation > Incarnation::ZERO && self.forks.last().is_some_and(precedes)
+        let precedes = |branch: &Branch| incarnation.0 <= branch.resume(branch.version);
+        incarnation > Incarnation::ZERO && self.branches.last().is_some_and(precedes)
     }
 
     /// Whether an unassigned replica on `node` may result from commands that only the lost nodes had. It may then hold
     /// the only remaining copy of its records.
     pub fn may_be_lost_history(&self, group: GroupId, node: i32) -> bool {
         let is_moved = |info: &PartitionInfo| {
-            !info.replicas.contains(&node) && self.forks.last().is_some_and(|fork| info.assigned <= fork.version)
+            !info.replicas.contains(&node) && self.branches.last().is_some_and(|branch| info.assigned <= branch.version)
         };
         self.may_be_lost_group(group) || self.partition_of_group(group).is_some_and(is_moved)
     }
@@ -145,10 +145,10 @@ impl ClusterImage {
     /// Whether commands that only the lost nodes had may have removed this assigned replica from `node`. Its group may
     /// then rely on votes and acknowledgements that the node has forgotten.
     pub fn may_have_been_removed(&self, info: &PartitionInfo, node: i32) -> bool {
-        let is_before = |fork: &Fork| info.group.0 <= fork.group && info.recovery.incarnation.0 <= fork.version;
+        let is_before = |branch: &Branch| info.group.0 <= branch.group && info.recovery.incarnation.0 <= branch.version;
         // The kept node has seen no lost command of its own recovery, unless its log lacked an earlier one.
-        let own_forks = usize::from(self.generation.node == node && self.has_all_forks());
-        self.forks.iter().rev().skip(own_forks).any(is_before)
+        let own_branches = usize::from(self.generation.node == node && self.has_all_branches());
+        self.branches.iter().rev().skip(own_branches).any(is_before)
     }
 
     /// Skips to the next version that stands for `node`, and returns it. Two lines that recover a partition from
@@ -165,17 +165,17 @@ impl ClusterImage {
     /// Starts a new generation after the controller lost its majority.
     pub(super) fn go_on_alone(&mut self, generation: Generation, voted: &[i32], agreed_group: Option<u64>) -> Outcome {
         if generation > self.generation {
-            let mut fork = Fork { version: self.version, group: self.next_group, agreed_group, range_start: None };
+            let mut branch = Branch { version: self.version, group: self.next_group, agreed_group, range_start: None };
             let mut producer_ids_skipped = i64::from(UNSEEN_MAX);
             if self.level >= ClusterLevel::IDENTITIES {
-                fork.range_start = Some(generation.range_start());
+                branch.range_start = Some(generation.range_start());
                 producer_ids_skipped += generation.producer_ids_skipped();
             }
 
             self.generation = generation;
-            self.forks.push(fork);
-            self.version = fork.resume(self.version);
-            self.next_group = fork.resume(self.next_group);
+            self.branches.push(branch);
+            self.version = branch.resume(self.version);
+            self.next_group = branch.resume(self.next_group);
             self.next_producer_id = self.next_producer_id.saturating_add(producer_ids_skipped);
 
             for broker in self.brokers.clone().values().filter(|broker| voted.contains(&broker.node_id)) {
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn any_earlier_group_may_be_lost_if_a_fork_is_missing() {
+    fn any_earlier_group_may_be_lost_if_a_branch_is_missing() {
         let mut image = image_at(ClusterLevel::IDENTITIES);
         image.go_on_alone(generation(2, 1), &[], Some(5));
 
@@ -246,11 +246,11 @@ mod tests {
     }
 
     #[test]
-    fn a_fork_has_these_bytes() {
+    fn a_branch_has_these_bytes() {
         let text = |level, agreed_group| {
             let mut image = image_at(level);
             image.go_on_alone(generation(1, 2), &[], agreed_group);
-            serde_json::to_string(&image.forks).unwrap_or_default()
+            serde_json::to_string(&image.branches).unwrap_or_default()
         };
         assert_eq!(text(ClusterLevel::INCARNATIONS, None), r#"[{"version":20,"group":7}]"#);
         assert_eq!(

@@ -8,6 +8,7 @@ mod command;
 mod credentials;
 pub mod features;
 mod footprint;
+mod forks;
 mod generation;
 pub mod json;
 mod leadership;
@@ -28,7 +29,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use command::{Command, Endpoint, Outcome, Rejection};
-pub use generation::{Fork, Generation};
+pub use forks::{Fork, ForkCause, ForkNumber, ForkStep, ForkedPartition, Forks, clock_number};
+pub use generation::{Branch, Generation};
 use imbl::ordmap::DiffItem;
 use imbl::{HashMap, OrdMap, OrdSet};
 pub use leadership::{Leader, Leadership};
@@ -70,7 +72,9 @@ pub struct ClusterImage {
     pub level: ClusterLevel,
     /// Counts forced recoveries after a lost majority.
     pub generation: Generation,
-    forks: Vec<Fork>,
+    branches: Vec<Branch>,
+    /// The number of each forked partition's last fork, and its group.
+    forked: OrdSet<(ForkNumber, GroupId)>,
     /// Explicit feature levels. Other features are at [`features::Feature::unset`].
     features: BTreeMap<String, i16>,
     /// Subscriptions to clients' metrics, by name.
@@ -243,7 +247,8 @@ impl ClusterImage {
         let assignments = commands.iter().filter_map(|command| match command {
             Command::CreateTopic { assignments, .. } | Command::AddPartitions { assignments, .. } => Some(assignments),
             Command::ChangeLink { change } => change.assignments(),
-            Command::ChangeRemote { change: RemoteCommand::CreateTopic { assignments, .. } } => Some(assignments),
+            Command::ChangeRemote { change } => change.assignments(),
+            Command::Fork { step: ForkStep::Remote(change), .. } => change.assignments(),
             _ => None,
         });
         let founders = assignments.flatten().flatten().filter(|_| self.level >= ClusterLevel::INCARNATIONS);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
-use super::Leadership;
+use super::forks::term_after;
+use super::{Forks, Leadership};
 
 /// A partition's replicas as assigned by the controller. Its leader changes the Raft membership to match, step by step.
 #[derive(Clone, Debug)]
@@ -30,6 +31,8 @@ pub struct PartitionInfo {
     /// An operator chose the target. The balancer leaves it alone, unless one of its nodes leaves.
     pub is_pinned: bool,
     pub recovery: Recovery,
+    /// Empty below cluster level 7.
+    pub forks: Forks,
     /// The leader in the current incarnation.
     pub leadership: Arc<Leadership>,
 }
@@ -43,13 +46,16 @@ pub struct Recovery {
     pub term: Term,
     /// The kept replica stays closed until its node has compared it with the remote store (ADR 0060).
     pub awaits_store: bool,
+    /// It then stays closed until its node has recorded the fork (ADR 0077).
+    pub awaits_fork: bool,
 }
 
-/// The terms that a recovery skips. Clients follow the highest leader epoch that they have seen, and the lost replicas
-/// may have held elections that no reachable node knows of.
-const TERMS_SKIPPED: u64 = 10_000;
-/// Above this term a recovery skips nothing, because leader epochs have 31 bits.
-const SKIPPING_TERM_MAX: u64 = 1 << 30;
+impl Recovery {
+    /// Whether the partition has no leader, because its kept replica must not open yet.
+    pub const fn is_closed(&self) -> bool {
+        self.awaits_store || self.awaits_fork
+    }
+}
 
 /// A replica's directory id and the point from which it may vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -135,11 +141,16 @@ impl PartitionInfo {
         self.recovery.incarnation > Incarnation::ZERO && self.may_open(node, directory) == Some(RaftIndex::ZERO)
     }
 
+    /// The highest term that the metadata itself knows.
+    pub(super) fn known_term(&self) -> Term {
+        let forked = self.forks.last().map_or(Term::ZERO, |fork| Term::from(fork.epoch));
+        forked.max(self.recovery.term)
+    }
+
     /// Starts an incarnation whose only replica is on `node`.
     pub(super) fn recover(&mut self, node: i32, home: Uuid, known_term: Term, version: u64) {
-        let term = self.recovery.term.max(known_term).0;
-        let term = Term(term + if term < SKIPPING_TERM_MAX { TERMS_SKIPPED } else { 1 });
-        self.recovery = Recovery { incarnation: Incarnation(version), term, awaits_store: false };
+        let term = term_after(known_term.max(self.known_term()));
+        self.recovery = Recovery { incarnation: Incarnation(version), term, ..Recovery::default() };
         self.leadership = Arc::default();
         let unrestored = std::mem::take(&mut self.kept_of);
         self.reduce_to(node, Seat::founder(home), version);
@@ -218,6 +229,7 @@ impl PartialEq for PartitionInfo {
             assigned,
             is_pinned,
             recovery,
+            forks,
             leadership: _,
         } = self;
         *group == other.group
@@ -231,6 +243,7 @@ impl PartialEq for PartitionInfo {
             && *assigned == other.assigned
             && *is_pinned == other.is_pinned
             && *recovery == other.recovery
+            && *forks == other.forks
     }
 }
 
@@ -255,6 +268,7 @@ mod tests {
             assigned: 1,
             is_pinned: false,
             recovery: Recovery::default(),
+            forks: Forks::default(),
             leadership: Arc::default(),
         }
     }
@@ -299,10 +313,10 @@ mod tests {
     fn a_second_recovery_keeps_the_replicas_to_restore_and_skips_more_terms() {
         let mut info = partition(&[1, 2, 3]);
         info.recover(2, home(2), Term(7), 10);
-        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(10), term: Term(10_007), awaits_store: false });
+        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(10), term: Term(10_007), ..Recovery::default() });
         assert_eq!(info.holders(), [2, 1, 3]);
         info.recover(3, home(3), Term(7), 11);
-        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(11), term: Term(20_007), awaits_store: false });
+        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(11), term: Term(20_007), ..Recovery::default() });
         assert_eq!(info.holders(), [3, 1, 2]);
         assert!(info.is_recovered_from(3, home(3)) && !info.is_recovered_from(2, home(2)));
     }

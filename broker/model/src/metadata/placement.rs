@@ -56,6 +56,7 @@ impl ClusterImage {
             assigned: self.version,
             is_pinned: false,
             recovery: Recovery::default(),
+            forks: super::Forks::default(),
             leadership: Arc::new(Leadership::default()),
         }
     }

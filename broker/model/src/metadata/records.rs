@@ -13,8 +13,8 @@ use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
 use super::{
-    Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Marks, Mirror, MovedBy, MovedName,
-    Origin, PartitionInfo, Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
+    Branch, Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Forks, Generation, Link, Marks, Mirror, MovedBy,
+    MovedName, Origin, PartitionInfo, Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -35,8 +35,8 @@ pub enum ImageRecord {
         #[serde(default, skip_serializing_if = "Generation::is_first")]
         generation: Generation,
         /// One for each generation.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        forks: Vec<Fork>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty", rename = "forks")]
+        branches: Vec<Branch>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         secrets_key: Option<String>,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -132,6 +132,9 @@ pub struct PartitionRecord {
     /// Absent until the first recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     recovery: Option<RecoveryRecord>,
+    /// Absent below cluster level 7.
+    #[serde(default, skip_serializing_if = "Forks::is_empty")]
+    forks: Forks,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -141,6 +144,8 @@ struct RecoveryRecord {
     term: u64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     awaits_store: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    awaits_fork: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -184,7 +189,8 @@ impl ClusterImage {
             next_group,
             next_producer_id,
             generation,
-            forks,
+            branches,
+            forked: _,
         } = self;
         let counters = ImageRecord::Counters {
             version: *version,
@@ -194,7 +200,7 @@ impl ClusterImage {
             level: *level,
             features: features.clone(),
             generation: *generation,
-            forks: forks.clone(),
+            branches: branches.clone(),
             secrets_key: secrets_key.clone(),
             are_voters_chosen: *are_voters_chosen,
         };
@@ -283,7 +289,7 @@ impl ClusterImage {
                 level,
                 features,
                 generation,
-                forks,
+                branches,
                 secrets_key,
                 are_voters_chosen,
             } => {
@@ -291,7 +297,7 @@ impl ClusterImage {
                 (self.version, self.topics_version) = (version, topics_version);
                 (self.next_group, self.next_producer_id) = (next_group, next_producer_id);
                 (self.level, self.features) = (level, features);
-                (self.generation, self.forks, self.secrets_key) = (generation, forks, secrets_key);
+                (self.generation, self.branches, self.secrets_key) = (generation, branches, secrets_key);
             }
             ImageRecord::Broker {
                 node_id,
@@ -325,6 +331,9 @@ impl ClusterImage {
                 let name: Arc<str> = name.into();
                 for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
                     self.groups.insert(GroupId(partition.group), (Arc::clone(&name), index));
+                    if let Some(fork) = partition.forks.last() {
+                        self.forked.insert((fork.number, GroupId(partition.group)));
+                    }
                 }
                 self.add_name(id, &name);
                 let partitions = partitions.into_iter().map(PartitionRecord::into_info).collect();
@@ -401,6 +410,7 @@ impl PartitionRecord {
             assigned,
             is_pinned,
             recovery,
+            forks,
             leadership: _,
         } = info;
         Self {
@@ -417,7 +427,9 @@ impl PartitionRecord {
                 incarnation: recovery.incarnation.0,
                 term: recovery.term.0,
                 awaits_store: recovery.awaits_store,
+                awaits_fork: recovery.awaits_fork,
             }),
+            forks: forks.clone(),
         }
     }
 
@@ -438,7 +450,9 @@ impl PartitionRecord {
                 incarnation: Incarnation(record.incarnation),
                 term: Term(record.term),
                 awaits_store: record.awaits_store,
+                awaits_fork: record.awaits_fork,
             }),
+            forks: self.forks,
             leadership: Arc::default(),
         }
     }

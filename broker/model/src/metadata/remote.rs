@@ -137,6 +137,15 @@ pub enum RemoteCommand {
     },
 }
 
+impl RemoteCommand {
+    pub(super) fn assignments(&self) -> Option<&Vec<Vec<i32>>> {
+        match self {
+            Self::CreateTopic { assignments, .. } => Some(assignments),
+            _ => None,
+        }
+    }
+}
+
 impl From<RemoteCommand> for Command {
     fn from(change: RemoteCommand) -> Self {
         Self::ChangeRemote { change }

@@ -72,15 +72,18 @@ pub fn open(host: &impl ReplicaHost, log: LogRef) {
     replicas.turn.raise();
 }
 
-/// Applies the topic's settings and replicas to an open replica. One that waits for the remote store closes.
+/// Applies the topic's settings and replicas to an open replica. One whose recovery is not finished closes.
 pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
     let Some((name, index)) = image.groups.get(&group) else { return };
     let Some(topic) = image.topic(name) else { return };
     // A replica of an earlier incarnation must not write to the current one's view of its leader.
     let current = topic.partition(*index).map(|info| info.recovery).unwrap_or_default();
     fence(host, group, current.incarnation);
-    if current.awaits_store && host.replicas().get(group).is_some() {
+    if current.is_closed() && host.replicas().get(group).is_some() {
         close(host, group);
+    }
+    if let Some(info) = topic.partition(*index) {
+        super::recovery::fork::note(host, info);
     }
 
     let settings = host.settings();

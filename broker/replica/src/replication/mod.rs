@@ -90,6 +90,7 @@ pub struct ReplicaSet {
     shipments: shipments::Shipments,
     rewinds: rewind::Rewinds,
     screening: screening::Screening,
+    unrecorded_forks: recovery::fork::UnrecordedForks,
 }
 
 impl ReplicaSet {
@@ -118,6 +119,7 @@ impl ReplicaSet {
             shipments: shipments::Shipments::default(),
             rewinds: rewind::Rewinds::default(),
             screening: screening::Screening::default(),
+            unrecorded_forks: recovery::fork::UnrecordedForks::default(),
         }
     }
 

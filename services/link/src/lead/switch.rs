@@ -74,7 +74,9 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
                     tracing::info!(link = run.name(), topics = topics.len(), stage = ?to, "mirrors enter another stage");
                 }
             }
-            run.site.submit(changes.into_iter().map(Into::into).collect()).await.map(|()| Event::Done)?
+            let image = run.site.image();
+            let commands = changes.into_iter().map(|change| image.forking(change.into(), run.site.date_ms()));
+            run.site.submit(commands.collect()).await.map(|()| Event::Done)?
         }
         Action::ChooseCut => Event::Cut(cuts::choose(lead, view).await?),
         Action::CarryRest => {

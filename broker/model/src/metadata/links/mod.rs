@@ -327,6 +327,11 @@ impl Topic {
             _ => false,
         }
     }
+
+    /// Whether a link would bring back the records that a partition loses at its end.
+    pub(super) fn copies_its_source(&self) -> bool {
+        self.mirror.as_ref().is_some_and(|mirror| mirror.stage.is_copying())
+    }
 }
 
 impl ClusterImage {

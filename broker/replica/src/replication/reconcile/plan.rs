@@ -42,7 +42,7 @@ pub(super) enum Change {
     Remove,
     /// Close a replica of another incarnation, and keep its log in case the current replicas fail.
     Fence,
-    /// Open a replica that only a lost line of the metadata had fenced, or that has waited for the remote store.
+    /// Open a replica that only a lost line of the metadata had fenced, or whose recovery has kept it closed.
     Reopen,
     /// Start the image's incarnation from this replica.
     Recover,
@@ -256,14 +256,14 @@ fn change_after_recoveries(plan: &Plan, group: GroupId, own: Incarnation, local:
     let is_lost_incarnation =
         image.may_be_lost_incarnation(own) && info.is_some_and(|info| info.recovery.incarnation != own);
     let is_lost_replica = plan.crosses_recovery() && image.may_be_lost_history(group, local.node().0);
-    let awaits_store =
-        |image: &ClusterImage| image.partition_of_group(group).is_some_and(|info| info.recovery.awaits_store);
+    let is_closed =
+        |image: &ClusterImage| image.partition_of_group(group).is_some_and(|info| info.recovery.is_closed());
 
     match change_for(info, own, local) {
         Change::Remove | Change::SetAside(_) if is_lost_incarnation => Change::SetAside(Aside::Stray),
         Change::Remove if is_lost_replica => Change::SetAside(Aside::Stray),
         Change::Configure if plan.crosses_recovery() && local.is_fenced(group) => Change::Reopen,
-        Change::Configure if awaits_store(&plan.before) && !awaits_store(image) => Change::Reopen,
+        Change::Configure if is_closed(&plan.before) && !is_closed(image) => Change::Reopen,
         change => change,
     }
 }

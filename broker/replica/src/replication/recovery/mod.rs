@@ -2,10 +2,12 @@
 //! replica, and the records that this replica and the remote store lack are lost.
 //!
 //! The controller's log starts an incarnation of the partition and names the survivor. Reconciliation then makes that
-//! replica the only voter, and fences the others. Its leader restores the replication factor.
+//! replica the only voter, and fences the others. It opens once its node has recorded the fork, and its leader restores
+//! the replication factor.
 
 mod choice;
 pub mod forced;
+pub(super) mod fork;
 mod restore;
 pub(super) mod stored;
 mod unclean_topics;
@@ -70,7 +72,7 @@ pub async fn survey(host: &impl ReplicaHost, image: &ClusterImage, info: &Partit
 
 /// Whether this node knows a leader of the partition that is not down.
 pub fn has_leader(host: &impl ReplicaHost, info: &PartitionInfo) -> bool {
-    !info.recovery.awaits_store && info.leadership.leader().node.is_some_and(|node| !host.is_node_down(node))
+    !info.recovery.is_closed() && info.leadership.leader().node.is_some_and(|node| !host.is_node_down(node))
 }
 
 /// Continues a partition from the replica on `node`, or else from the most recent one. Returns once it has a leader.
@@ -175,6 +177,8 @@ async fn elect_uncleanly(host: &impl ReplicaHost, group: GroupId) -> Result<(), 
 
 /// Completes the recoveries of this core's partitions.
 pub async fn run(host: impl ReplicaHost) {
+    host.spawn(fork::run(host.clone()));
+
     let mut restoration = Restoration::default();
     loop {
         host.sleep(RESTORE_INTERVAL).await;

@@ -94,7 +94,8 @@ impl<S: Site> Lead<S> {
             match placed {
                 Ok(assignments) => {
                     let (name, configs, origin) = (topic.name.clone(), topic.configs.clone(), origin(seed, topic));
-                    commands.push(RemoteCommand::CreateTopic { name, id, assignments, configs, origin }.into());
+                    let create = RemoteCommand::CreateTopic { name, id, assignments, configs, origin };
+                    commands.push(site.image().forking(create.into(), site.date_ms()));
                 }
                 Err(why) => faults.push(format!("topic `{}` is not restored: {why}", topic.name)),
             }

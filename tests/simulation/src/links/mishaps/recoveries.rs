@@ -120,7 +120,7 @@ fn recover(sites: &mut Sites, topic: &str, kept: usize, stored: &Records) -> Ver
     }
     sites.until("the recovered partition gets no leader", |sites| {
         // A starting process elects its sole replicas before it has the metadata, and serves no client until then.
-        !sites.partition(topic).recovery.awaits_store && leader_of(&sites.runs[EAST], topic).is_some()
+        !sites.partition(topic).recovery.is_closed() && leader_of(&sites.runs[EAST], topic).is_some()
     })?;
 
     let recovered = sites.records(EAST, topic).before(stored.end());

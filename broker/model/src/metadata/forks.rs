@@ -1,0 +1,478 @@
+//! Forks: the offsets from which partitions continue with another history (ADR 0077).
+//!
+//! [`Command::Fork`] records them in the same step as the change that lets the new history begin. Partitions,
+//! coordinators and the registry then follow the record, each on its own.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use thalweg_messages::link::Stage;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
+use thalweg_raft_types::{GroupId, Term};
+use uuid::Uuid;
+
+use super::{ClusterImage, ClusterLevel, Command, LinkChange, Outcome, PartitionInfo, Rejection, RemoteCommand, Topic};
+
+/// A partition's two oldest forks merge when it has more than this many.
+const FORKS_PER_PARTITION_MAX: usize = 8;
+/// The other history may have held this many elections that no reachable node knows of.
+const TERMS_SKIPPED: u64 = 10_000;
+/// From this term on a fork skips none, because leader epochs have 31 bits.
+const SKIPPING_TERM_MAX: u64 = 1 << 30;
+/// 2026-01-01, in seconds.
+const CLOCK_START_SECONDS: i64 = 1_767_225_600;
+/// A clock that is decades ahead still leaves room for 10 000 forks.
+const CLOCK_SECONDS_MAX: i32 = (1 << 30) - 100_000_000;
+/// A node that has lost the end of its metadata may have given out this many producer ids since.
+const PRODUCER_IDS_SKIPPED: i64 = 1 << 20;
+
+/// The image's version at a fork. It only grows, also across a recovery of the metadata. The partitions that one
+/// command forks share it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ForkNumber(pub u64);
+
+impl ForkNumber {
+    /// Precedes every fork.
+    pub const NONE: Self = Self(0);
+}
+
+impl std::fmt::Display for ForkNumber {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ForkCause {
+    /// `cluster recover`, an unclean election or an accepted loss.
+    Recovery,
+    Restore,
+    Failover,
+    /// A failback or `link follow` has turned the topic into a mirror.
+    Failback,
+}
+
+impl ForkCause {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Recovery => "recovery",
+            Self::Restore => "restore",
+            Self::Failover => "failover",
+            Self::Failback => "failback",
+        }
+    }
+}
+
+/// The point from which a partition has continued with another history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(from = "ForkRecord", into = "ForkRecord")]
+pub struct Fork {
+    pub number: ForkNumber,
+    /// Both histories share the records before this offset.
+    pub offset: KafkaOffset,
+    /// No leader of the new history has a lower epoch, and none of the other history has reached it.
+    pub epoch: LeaderEpoch,
+    pub cause: ForkCause,
+    pub date: TimestampMs,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ForkRecord {
+    number: ForkNumber,
+    offset: i64,
+    epoch: i32,
+    cause: ForkCause,
+    date_ms: i64,
+}
+
+impl From<Fork> for ForkRecord {
+    fn from(Fork { number, offset, epoch, cause, date }: Fork) -> Self {
+        Self { number, offset: offset.0, epoch: epoch.0, cause, date_ms: date.0 }
+    }
+}
+
+impl From<ForkRecord> for Fork {
+    fn from(ForkRecord { number, offset, epoch, cause, date_ms }: ForkRecord) -> Self {
+        Self { number, offset: KafkaOffset(offset), epoch: LeaderEpoch(epoch), cause, date: TimestampMs(date_ms) }
+    }
+}
+
+/// A partition's forks, oldest first. Their numbers and epochs rise.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Forks(Vec<Fork>);
+
+impl Forks {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Fork> {
+        self.0.iter()
+    }
+
+    pub fn last(&self) -> Option<&Fork> {
+        self.0.last()
+    }
+
+    pub fn last_number(&self) -> ForkNumber {
+        self.last().map_or(ForkNumber::NONE, |fork| fork.number)
+    }
+
+    /// The offset up to which the records are still those of the history that followed fork `number`. `None` if that
+    /// is the current history.
+    pub fn offset_after(&self, number: ForkNumber) -> Option<KafkaOffset> {
+        self.iter().filter(|fork| fork.number > number).map(|fork| fork.offset).min()
+    }
+
+    /// The same for the history that had a leader in `epoch`.
+    pub fn offset_after_epoch(&self, epoch: LeaderEpoch) -> Option<KafkaOffset> {
+        self.iter().filter(|fork| fork.epoch > epoch).map(|fork| fork.offset).min()
+    }
+
+    /// At the limit, the second fork takes the place of the first, with the lower of their offsets. A reader from
+    /// between the two then repeats some records, and skips none.
+    fn push(&mut self, fork: Fork) {
+        self.0.push(fork);
+        if self.0.len() > FORKS_PER_PARTITION_MAX
+            && let [first, second, ..] = self.0.as_mut_slice()
+        {
+            second.offset = second.offset.min(first.offset);
+            self.0.remove(0);
+        }
+    }
+}
+
+/// A partition that has forked after some number.
+#[derive(Clone, Copy, Debug)]
+pub struct ForkedPartition<'a> {
+    pub topic: &'a Arc<Topic>,
+    pub index: PartitionIndex,
+    /// The lowest offset of those forks.
+    pub offset: KafkaOffset,
+    pub last: Fork,
+}
+
+/// The change that lets the new history of a [`Command::Fork`] begin.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ForkStep {
+    /// Opens the kept replica of a recovery, whose log ends at `offset`.
+    Recovery { id: Uuid, partition: i32, incarnation: u64, offset: i64 },
+    /// Forks the topics that the change promotes after a cut, or that it lets follow after their return.
+    Link(Box<LinkChange>),
+    /// Forks the topic that the change restores.
+    Remote(Box<RemoteCommand>),
+}
+
+/// What a step does to one topic.
+struct TopicFork {
+    id: Uuid,
+    cause: ForkCause,
+    offsets: BTreeMap<PartitionIndex, KafkaOffset>,
+}
+
+/// The seconds since 2026. Histories that know nothing of each other, such as two restores of one cut, begin at
+/// different times. Their leader epochs and schema ids begin at this number or later, and so differ.
+pub fn clock_number(date: TimestampMs) -> i32 {
+    let seconds = (date.0 / 1000 - CLOCK_START_SECONDS).max(0);
+    i32::try_from(seconds).unwrap_or(i32::MAX).min(CLOCK_SECONDS_MAX)
+}
+
+/// The first term of a history that follows one in which `known` was seen. Clients follow the highest leader epoch.
+pub(super) fn term_after(known: Term) -> Term {
+    let step = if known.0 < SKIPPING_TERM_MAX { TERMS_SKIPPED } else { 1 };
+    Term(known.0.saturating_add(step))
+}
+
+impl ClusterImage {
+    /// The number of the latest fork of any existing partition.
+    pub fn last_fork(&self) -> ForkNumber {
+        self.forked.get_max().map_or(ForkNumber::NONE, |(number, _)| *number)
+    }
+
+    /// The partitions that have forked after `number`, by their last forks. The time is proportional to their count.
+    pub fn forks_after(&self, number: ForkNumber) -> impl Iterator<Item = ForkedPartition<'_>> {
+        let later = (Bound::Excluded((number, GroupId(u64::MAX))), Bound::Unbounded);
+        self.forked.range::<_, (ForkNumber, GroupId)>(later).filter_map(move |(_, group)| {
+            let (name, index) = self.groups.get(group)?;
+            let topic = self.topics.get(name)?;
+            let forks = &topic.partition(*index)?.forks;
+            Some(ForkedPartition { topic, index: *index, offset: forks.offset_after(number)?, last: *forks.last()? })
+        })
+    }
+
+    /// Turns a command that starts another history into the [`Command::Fork`] that also records it. Returns any other
+    /// command as it is, and every command below cluster level 7.
+    pub fn forking(&self, command: Command, date_ms: i64) -> Command {
+        if self.level < ClusterLevel::SAFEGUARDS {
+            return command;
+        }
+
+        match command {
+            Command::ChangeLink { change } => match self.epoch_before_switch(&change) {
+                Some(known) => Command::Fork { step: ForkStep::Link(Box::new(change)), known_epoch: known.0, date_ms },
+                None => Command::ChangeLink { change },
+            },
+            Command::ChangeRemote { change } => match &change {
+                RemoteCommand::CreateTopic { origin, .. } => {
+                    let known_epoch = origin.epoch;
+                    Command::Fork { step: ForkStep::Remote(Box::new(change)), known_epoch, date_ms }
+                }
+                _ => Command::ChangeRemote { change },
+            },
+            other => other,
+        }
+    }
+
+    /// The highest leader epoch of the topics that a change forks. `None` if it forks none.
+    fn epoch_before_switch(&self, change: &LinkChange) -> Option<LeaderEpoch> {
+        let LinkChange::Advance { topics, from, to, .. } = change else { return None };
+        from.iter().find_map(|from| cause_of_switch(*from, *to))?;
+
+        let topics = topics.iter().filter_map(|(id, _)| self.topic_by_id(*id));
+        topics.flat_map(|topic| &topic.partitions).map(|info| info.leadership.epoch()).max()
+    }
+
+    /// A repeated step changes nothing, and so forks nothing.
+    pub(super) fn fork(&mut self, step: ForkStep, known: LeaderEpoch, date: TimestampMs) -> Result<Outcome, Rejection> {
+        let forks = match step {
+            ForkStep::Recovery { id, partition, incarnation, offset } => {
+                self.open_recovered(id, PartitionIndex(partition), incarnation, KafkaOffset(offset))?
+            }
+            ForkStep::Link(change) => self.execute_and_find_forks(Command::from(*change))?,
+            ForkStep::Remote(change) => self.execute_and_find_forks(Command::from(*change))?,
+        };
+
+        if !forks.is_empty() {
+            self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_IDS_SKIPPED);
+        }
+        for fork in forks {
+            self.record_fork(&fork, known, date)?;
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn open_recovered(
+        &mut self,
+        id: Uuid,
+        index: PartitionIndex,
+        incarnation: u64,
+        offset: KafkaOffset,
+    ) -> Result<Vec<TopicFork>, Rejection> {
+        let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
+        let recovery = topic.partition(index).map(|info| info.recovery).unwrap_or_default();
+        if recovery.incarnation.0 != incarnation || !recovery.awaits_fork || recovery.awaits_store {
+            return Ok(Vec::new());
+        }
+
+        self.change_partition(id, index.0, |info| info.recovery.awaits_fork = false)?;
+        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets: BTreeMap::from([(index, offset)]) }])
+    }
+
+    fn execute_and_find_forks(&mut self, command: Command) -> Result<Vec<TopicFork>, Rejection> {
+        let before = self.clone();
+        self.execute(command)?;
+
+        let changed = self.topics_changed_after(&before);
+        Ok(changed.filter_map(|topic| fork_between(before.topic_by_id(topic.id), topic)).collect())
+    }
+
+    fn record_fork(&mut self, fork: &TopicFork, known: LeaderEpoch, date: TimestampMs) -> Result<(), Rejection> {
+        let number = ForkNumber(self.version);
+        let name = self.names.get(&fork.id).ok_or(Rejection::UnknownTopic)?;
+        let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
+
+        for (index, offset) in &fork.offsets {
+            let Some(info) = usize::try_from(index.0).ok().and_then(|at| topic.partitions.get_mut(at)) else {
+                continue;
+            };
+            let epoch = first_epoch(info, fork.cause, known, date);
+            self.forked.remove(&(info.forks.last_number(), info.group));
+            self.forked.insert((number, info.group));
+            info.forks.push(Fork { number, offset: *offset, epoch, cause: fork.cause, date });
+
+            // The logs of a restored topic begin above this epoch, and so need no election to reach it.
+            if let (ForkCause::Restore, Some(origin)) = (fork.cause, &mut topic.origin) {
+                Arc::make_mut(origin).epoch = epoch.0;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn first_epoch(info: &PartitionInfo, cause: ForkCause, known: LeaderEpoch, date: TimestampMs) -> LeaderEpoch {
+    let known = Term::from(known);
+    let term = if cause == ForkCause::Recovery {
+        // The recovery has skipped the terms already. Only records from the remote store can have later ones.
+        info.recovery.term.max(known.next())
+    } else {
+        term_after(known.max(info.known_term())).max(Term::from(LeaderEpoch(clock_number(date))))
+    };
+    term.min(Term::from(LeaderEpoch(i32::MAX - 1))).leader_epoch()
+}
+
+/// A planned promotion goes through [`Stage::Sealed`], and is no fork.
+fn cause_of_switch(from: Stage, to: Stage) -> Option<ForkCause> {
+    match (from, to) {
+        (Stage::Cutting, Stage::Promoted) => Some(ForkCause::Failover),
+        (Stage::Returning, Stage::Following) => Some(ForkCause::Failback),
+        _ => None,
+    }
+}
+
+fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork> {
+    let (cause, ends) = match before {
+        None => (ForkCause::Restore, after.origin.as_ref()?.ends.clone()),
+        Some(before) => {
+            let old = before.mirror.as_ref()?;
+            let new = after.mirror.as_ref()?;
+            let cause = cause_of_switch(old.stage, new.stage)?;
+            // A returning mirror has the end of the shared records, and a promoted one the end of its copy.
+            let mirror = if cause == ForkCause::Failback { old } else { new };
+            (cause, mirror.partitions.iter().map(|partition| partition.end.offset).collect())
+        }
+    };
+
+    let offsets = (0..).map(PartitionIndex).zip(ends.into_iter().map(KafkaOffset)).collect();
+    Some(TopicFork { id: after.id, cause, offsets })
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+    use crate::metadata::Origin;
+
+    const ID: Uuid = Uuid::from_u128(1);
+    const FIRST: PartitionIndex = PartitionIndex(0);
+
+    fn cluster(level: ClusterLevel) -> ClusterImage {
+        let mut image = ClusterImage { level, ..ClusterImage::default() };
+        let endpoints = Vec::new();
+        image
+            .apply(Command::RegisterBroker { node_id: 1, endpoints, rack: None, rpc: None, directory_id: ID })
+            .unwrap();
+        image
+    }
+
+    fn with_topic(level: ClusterLevel) -> ClusterImage {
+        let mut image = cluster(level);
+        image.create_topic("t".to_owned(), ID, false, vec![vec![1]; 2], BTreeMap::new()).unwrap();
+        image
+    }
+
+    fn info(image: &ClusterImage) -> &PartitionInfo {
+        image.topic("t").unwrap().partition(FIRST).unwrap()
+    }
+
+    /// Returns the command that ends the recovery.
+    fn begin_recovery(image: &mut ClusterImage, offset: i64, from_store: bool) -> Command {
+        let assigned = info(image).assigned;
+        let recover = Command::RecoverPartition {
+            id: ID,
+            partition: 0,
+            node_id: 1,
+            directory_id: ID,
+            assigned,
+            term: 1,
+            from_store,
+        };
+        image.apply(recover).unwrap();
+
+        let step = ForkStep::Recovery { id: ID, partition: 0, incarnation: info(image).recovery.incarnation.0, offset };
+        Command::Fork { step, known_epoch: 0, date_ms: 0 }
+    }
+
+    fn recover(image: &mut ClusterImage, offset: i64) -> ForkNumber {
+        let fork = begin_recovery(image, offset, false);
+        image.apply(fork).unwrap();
+        image.last_fork()
+    }
+
+    fn offsets_after(image: &ClusterImage, number: ForkNumber) -> Vec<i64> {
+        image.forks_after(number).map(|forked| forked.offset.0).collect()
+    }
+
+    #[test]
+    fn a_recovered_partition_stays_closed_until_its_one_fork_is_recorded() {
+        let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+        let fork = begin_recovery(&mut image, 7, true);
+        image.apply(fork.clone()).unwrap();
+        assert!(info(&image).forks.is_empty(), "the store may have more records");
+
+        let incarnation = info(&image).recovery.incarnation.0;
+        image.apply(Command::ResumePartition { id: ID, partition: 0, incarnation }).unwrap();
+        assert!(info(&image).recovery.is_closed());
+        for _ in 0..2 {
+            image.apply(fork.clone()).unwrap();
+        }
+        assert!(!info(&image).recovery.is_closed());
+        assert_eq!(info(&image).forks.iter().map(|fork| fork.epoch.0).collect::<Vec<_>>(), [10_000]);
+        assert_eq!(offsets_after(&image, ForkNumber::NONE), [7]);
+    }
+
+    #[test]
+    fn level_6_records_no_forks() {
+        let mut image = with_topic(ClusterLevel::IDENTITIES);
+        begin_recovery(&mut image, 7, false);
+        assert!(!info(&image).recovery.is_closed());
+    }
+
+    #[test]
+    fn the_limit_never_raises_the_offset_that_a_reader_is_given() {
+        let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+        let offsets = [30, 10, 20, 40, 50, 60, 70, 80, 90, 100, 110, 120];
+        let numbers = offsets.map(|offset| recover(&mut image, offset));
+
+        assert_eq!(info(&image).forks.iter().count(), FORKS_PER_PARTITION_MAX);
+        let given = numbers.map(|number| offsets_after(&image, number).first().copied().unwrap_or(-1));
+        assert_eq!(given, [10, 10, 10, 10, 60, 70, 80, 90, 100, 110, 120, -1]);
+    }
+
+    #[test]
+    fn forks_are_in_snapshots_and_go_with_their_topic() {
+        let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+        let number = recover(&mut image, 7);
+        begin_recovery(&mut image, 5, false);
+
+        let mut restored = ClusterImage::default();
+        for record in image.records() {
+            restored.restore(serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap());
+        }
+        assert_eq!(info(&restored), info(&image));
+        assert_eq!(restored.last_fork(), number);
+
+        restored.delete_topic(ID).unwrap();
+        assert_eq!(restored.last_fork(), ForkNumber::NONE);
+    }
+
+    #[test]
+    fn two_restores_of_one_cut_have_different_epochs() {
+        let restore = |seconds: i64| {
+            let mut image = cluster(ClusterLevel::SAFEGUARDS);
+            image.remote.restoring = Some(1);
+            let create = RemoteCommand::CreateTopic {
+                name: "t".to_owned(),
+                id: ID,
+                assignments: vec![vec![1]; 2],
+                configs: BTreeMap::new(),
+                origin: Origin { seed: 1, ends: vec![4, 9], epoch: 3 },
+            };
+            let command = image.forking(create.into(), (CLOCK_START_SECONDS + seconds) * 1000);
+            for _ in 0..2 {
+                image.apply(command.clone()).unwrap();
+            }
+
+            assert_eq!(offsets_after(&image, ForkNumber::NONE), [4, 9]);
+            assert_eq!(info(&image).forks.iter().count(), 1);
+            info(&image).forks.last().unwrap().epoch.0
+        };
+        assert_eq!([-5, 1_000_000, 1_000_060].map(restore), [10_003, 1_000_000, 1_000_060]);
+    }
+}

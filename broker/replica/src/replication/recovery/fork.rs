@@ -1,0 +1,96 @@
+//! The last step of a recovery: the kept replica's node records the fork, which opens the replica (ADR 0077).
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use thalweg_model::limits::MEMBER_COMMANDS_MAX;
+use thalweg_model::metadata::{ClusterImage, Command, ForkStep, PartitionInfo};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::Signal;
+use thalweg_storage::log::PartitionLog;
+
+use crate::replication::ReplicaHost;
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A core's kept replicas whose forks are not recorded yet.
+#[derive(Default)]
+pub(in crate::replication) struct UnrecordedForks {
+    groups: RefCell<BTreeSet<GroupId>>,
+    added: Signal,
+}
+
+/// Schedules the record of a partition's fork, if that is due here.
+pub(in crate::replication) fn note(host: &impl ReplicaHost, info: &PartitionInfo) {
+    if is_due(host, info) {
+        let unrecorded = &host.replicas().unrecorded_forks;
+        unrecorded.groups.borrow_mut().insert(info.group);
+        unrecorded.added.raise();
+    }
+}
+
+fn is_due(host: &impl ReplicaHost, info: &PartitionInfo) -> bool {
+    let recovery = info.recovery;
+    recovery.awaits_fork
+        && !recovery.awaits_store
+        && info.is_recovered_from(host.replicas().node.0, host.directory_id())
+}
+
+pub(super) async fn run(host: impl ReplicaHost) {
+    let unrecorded = &host.replicas().unrecorded_forks;
+    loop {
+        let seen = unrecorded.added.count();
+        let image = host.metadata();
+        let is_still_due = |group: &GroupId| image.partition_of_group(*group).is_some_and(|info| is_due(&host, info));
+        unrecorded.groups.borrow_mut().retain(is_still_due);
+
+        let groups = unrecorded.groups.borrow().clone();
+        let commands = groups.iter().filter_map(|group| command(&host, &image, *group));
+        let commands: Vec<Command> = commands.take(MEMBER_COMMANDS_MAX).collect();
+        drop(image);
+
+        if groups.is_empty() {
+            unrecorded.added.wait(seen).await;
+        } else if commands.is_empty() || !record(&host, commands).await {
+            host.sleep(RETRY_INTERVAL).await;
+        }
+    }
+}
+
+async fn record(host: &impl ReplicaHost, commands: Vec<Command>) -> bool {
+    // A crash must not shorten a log below the offset that the metadata names.
+    if host.store().sync().await.is_err() {
+        return false;
+    }
+
+    let outcome = host.submit(commands).await;
+    outcome.inspect_err(|error| tracing::debug!(%error, "cannot record the fork of a recovery; retrying")).is_ok()
+}
+
+/// `None` until the kept log has begun the incarnation, and is at rest.
+fn command(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Option<Command> {
+    let (name, index) = image.groups.get(&group)?;
+    let topic = image.topic(name)?;
+    let recovery = topic.partition(*index)?.recovery;
+
+    let log = host.store().log(group)?;
+    let log = log.borrow();
+    if log.descriptor().incarnation != recovery.incarnation || log.is_rewinding() {
+        return None;
+    }
+
+    let offset = shared_end(&log, recovery.term.leader_epoch());
+    let known_epoch = log.epoch_at(offset.plus(-1)).unwrap_or(LeaderEpoch::NONE);
+    let step =
+        ForkStep::Recovery { id: topic.id, partition: index.0, incarnation: recovery.incarnation.0, offset: offset.0 };
+    Some(Command::Fork { step, known_epoch: known_epoch.0, date_ms: host.timestamp().0 })
+}
+
+/// The end of the records from before the recovery. A log has later ones if it has continued from the remote store, or
+/// if a recovery of the metadata has lost the first record of this fork.
+fn shared_end(log: &PartitionLog, first_epoch: LeaderEpoch) -> KafkaOffset {
+    let later = log.epochs().into_iter().find(|(epoch, _)| *epoch >= first_epoch);
+    later.map_or(log.next_offset(), |(_, start)| start.max(log.local_start_offset()))
+}
