@@ -384,6 +384,14 @@ groups:
           summary: Link {{ $labels.link }} of cluster {{ $labels.cluster }} is promoted, and its source has {{ $value }} further offsets.
           runbook: monitoring/runbooks.md#thalweglinkforgottenwriter
 
+      - alert: ThalwegLinkOldSiteUnfenced
+        expr: max by (cluster, link) (thalweg_link_unfenced_topics) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Link {{ $labels.link }} of cluster {{ $labels.cluster }} has failed over, and the old site may take writes for {{ $value }} topics.
+          runbook: monitoring/runbooks.md#thalweglinkoldsiteunfenced
+
   - name: thalweg-remote
     rules:
       - alert: ThalwegRemoteCutOld

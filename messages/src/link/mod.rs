@@ -30,6 +30,9 @@ pub use self::switch::{
 pub use self::ties::{LoggedTie, TieLog, TieStep, TiedSets};
 use crate::loss::Consent;
 
+/// The client id of a link at its source.
+pub const CLIENT_ID: &str = "thalweg-link";
+
 /// What an operator has asked of a link.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

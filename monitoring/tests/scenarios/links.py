@@ -42,8 +42,21 @@ def troubled_link(site: Site) -> None:
     forgotten.ends()
     thalweg("topic delete moved recreated --if-exists")
     lagging(site)
+    lost_source(site, source)
+
+
+def lost_source(site: Site, source: subprocess.Popen[bytes]) -> None:
+    """The source dies, and stays away after the failover."""
+    unfenced = site.alert("LinkOldSiteUnfenced")
+    at_source("topic create left")
+    thalweg(f"link create lost --from {SOURCE} --topics left")
     source.kill()
     source.wait(PATIENCE_SECONDS)
+    eventually(lambda: thalweg("link failover lost --force"))
+    unfenced.fires()
+    thalweg("link delete lost")
+    unfenced.ends()
+    thalweg("topic delete left")
 
 
 def start_slow_link() -> None:

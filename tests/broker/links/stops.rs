@@ -142,3 +142,17 @@ fn an_archive_keeps_its_records_when_the_source_has_deleted_up_to_the_fork() {
     west.run("link follow east --topics orders");
     becomes(numbers(0..20), || west.read("orders", 0));
 }
+
+#[test]
+fn a_crash_that_loses_cached_records_stops_no_mirror() {
+    let ((mut source, east), (_west, west)) = (one(), one());
+    east.run("topic create clicks -c thalweg.write.caching=true");
+    west.mirror(&east);
+    west.await_cut();
+
+    east.write("clicks", &numbers(0..5));
+    source.kill9();
+    source.restart();
+    east.write("clicks", &numbers(100..110));
+    west.await_equal(&east, "clicks", 0);
+}

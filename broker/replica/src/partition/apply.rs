@@ -100,7 +100,7 @@ impl Partition {
         self.expose();
         self.follow_high_watermark(before);
         if committed_before < before && committed_before < self.committed_offset() {
-            // Share fetches wait for the commit of exposed batches.
+            // Share fetches and links wait for the commit of exposed batches.
             self.wake_watchers();
         }
     }

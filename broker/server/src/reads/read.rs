@@ -296,7 +296,8 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
         return Ok(Found::None(offsets, Outcome::Diverged(epoch, end)));
     }
     partition.check_offset(from)?;
-    let end = if order.read_committed { stable } else { high_watermark };
+    let visible_end = if order.read_committed { stable } else { high_watermark };
+    let end = if order.reader.is_link { visible_end.min(partition.committed_offset()) } else { visible_end };
     if from < end && awaits_store(core, &partition.log, from) {
         return Ok(Found::None(offsets, Outcome::AtEnd));
     }

@@ -10,7 +10,7 @@ use thalweg_client::driver::{Client, Peer, Sockets};
 use thalweg_client::metadata::addresses;
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Brokers as _, Connector, To, check_with_message, topic_name};
-use thalweg_messages::link::{LinkReply, LinkRequest, Login};
+use thalweg_messages::link::{CLIENT_ID, LinkReply, LinkRequest, Login};
 use thalweg_model::metadata::Link;
 use thalweg_protocol::messages::ProduceRequest;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -44,7 +44,7 @@ pub(super) fn client(site: &Local, from: &str, login: Login, received_bytes: Arc
     let places = Arc::clone(&site.broker.host().sockets().links);
     let dial = CountedSockets { sockets: Sockets(security.tls().cloned()), places, received_bytes };
     let bootstrap = addresses(from).into_iter().map(|address| Peer { node: None, address }).collect();
-    Ok(Client::over(Box::new(dial), Connector::new("thalweg-link", security), bootstrap, TIMEOUT))
+    Ok(Client::over(Box::new(dial), Connector::new(CLIENT_ID, security), bootstrap, TIMEOUT))
 }
 
 impl Kafka {

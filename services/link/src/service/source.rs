@@ -22,6 +22,7 @@ use thalweg_service::cluster::{TopicOffsets, kafka};
 use super::access;
 use super::kafka::Kafka;
 use super::lane::KafkaLane;
+use crate::limits::FETCH_WAIT;
 use crate::{
     Entries, EpochEnd, Error, GroupKind, Groups, Resource, Result, Setting, Settings, SettingsError, SourceCluster,
     remote,
@@ -160,9 +161,9 @@ impl SourceCluster for Kafka {
         let mut session = Session::new([FetchedTopic::from(topic)].into());
         let slot = session.add(0, partition.index, offset.0);
         session.expect_leader_epoch(slot, partition.leader_epoch);
-        // A broker gives the first batch whatever its size.
-        let limits =
-            FetchLimits { wait_ms: 0, min_bytes: 0, max_bytes: 1, partition_max_bytes: 1, read_committed: false };
+        // A broker gives the first batch whatever its size, and a cached one after its commit.
+        let wait_ms = FETCH_WAIT.as_millis() as i32;
+        let limits = FetchLimits { wait_ms, min_bytes: 1, max_bytes: 1, partition_max_bytes: 1, read_committed: false };
         // This epoch asks for no session (KIP-227).
         let request = session.request(version, &limits).with_session_epoch(-1);
 

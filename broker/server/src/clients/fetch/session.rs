@@ -37,6 +37,8 @@ pub struct Reader {
     pub takes_any_replica: bool,
     /// The request claims to come from a replica.
     pub is_replica: bool,
+    /// Another cluster's link gets no cached records. Its mirror would keep those that a crash here loses.
+    pub is_link: bool,
     /// `client.rack`; empty for none.
     pub rack: StrBytes,
     /// The client's listener. The client can reach only brokers with a listener of the same name.

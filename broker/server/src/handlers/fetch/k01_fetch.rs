@@ -162,6 +162,7 @@ fn reader(context: &Context, request: &FetchRequest) -> Reader {
     Reader {
         takes_any_replica,
         is_replica: id.0 >= 0,
+        is_link: context.client_id.as_deref() == Some(thalweg_messages::link::CLIENT_ID),
         rack: own(&request.rack_id),
         listener: context.client.origin.listener(),
     }
