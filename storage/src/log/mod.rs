@@ -132,6 +132,8 @@ pub struct PartitionLog {
     pub(crate) high_watermark: KafkaOffset,
     /// The offset up to which a leader with write caching serves uncommitted entries.
     exposed: KafkaOffset,
+    /// Whether this replica is the leader. Only the budget for unflushed entries depends on it.
+    pub is_led_here: bool,
     tail: Tail,
     pub(crate) terms: Terms,
     pub(crate) producers: ProducerState,
@@ -195,6 +197,7 @@ impl PartitionLog {
             commit: start.index,
             high_watermark: start.next_offset,
             exposed: KafkaOffset::ZERO,
+            is_led_here: false,
             tail: Tail::default(),
             terms,
             producers: ProducerState::default(),

@@ -2,7 +2,8 @@
 //! The difference keeps two full nodes from waiting for each other.
 //!
 //! A stalled log holds entries that wait for a follower, or for a drive that takes no writes. Once the budget is half
-//! used it takes no more, and the other logs get some room beyond the budget.
+//! used it takes no more, and the other logs get some room beyond the budget. One large batch can exceed that room too,
+//! so a core's own stalled proposals never make it refuse other leaders: those may be waiting in the same way.
 
 use std::cell::{Cell, RefCell};
 
@@ -21,17 +22,19 @@ pub(super) struct Stalls {
     /// The commit index of each log with entries that it cannot flush, and whether the tick before saw the same.
     waiting: RefCell<GroupMap<(RaftIndex, bool)>>,
     bytes: Cell<usize>,
+    /// The part of `bytes` in the logs that this core leads.
+    led_bytes: Cell<usize>,
 }
 
 impl Store {
     /// Whether leaders may take batches from producers.
     pub fn has_room_for_producers(&self) -> bool {
-        self.inner.has_room(self.inner.shared.limits.unflushed_bytes / 4 * 3)
+        self.inner.has_room(self.inner.shared.limits.unflushed_bytes / 4 * 3, 0)
     }
 
     /// Whether followers may take batches from their leaders.
     pub fn has_room_for_leaders(&self) -> bool {
-        self.inner.has_room(self.inner.shared.limits.unflushed_bytes)
+        self.inner.has_room(self.inner.shared.limits.unflushed_bytes, self.inner.stalls.led_bytes.get())
     }
 
     /// Whether memory is short, and this log has committed nothing for a second or more.
@@ -41,16 +44,22 @@ impl Store {
 }
 
 impl Inner {
-    fn has_room(&self, limit: usize) -> bool {
+    /// Stalled logs may fill twice the limit, besides `exempt_bytes`.
+    fn has_room(&self, limit: usize, exempt_bytes: usize) -> bool {
         let used = self.shared.memory.unflushed_bytes.get();
         Limit::UnflushedBytes.count_if(|| used >= limit);
-        used < limit || used.saturating_sub(self.stalls.bytes.get()) < limit / WORKING_SHARE && used < 2 * limit
+        if used < limit {
+            return true;
+        }
+        let working = used.saturating_sub(self.stalls.bytes.get());
+        working < limit / WORKING_SHARE && used.saturating_sub(exempt_bytes) < 2 * limit
     }
 
     /// Called once per tick.
     pub(super) fn find_stalls(&self) {
         let before = self.stalls.waiting.take();
         self.stalls.bytes.set(0);
+        self.stalls.led_bytes.set(0);
         if self.shared.memory.unflushed_bytes.get() < self.shared.limits.unflushed_bytes / 2 {
             return;
         }
@@ -63,6 +72,7 @@ impl Inner {
                 let is_stalled = is_written && before.get(group).is_some_and(|(earlier, _)| *earlier == commit);
                 self.stalls.waiting.borrow_mut().insert(*group, (commit, is_stalled));
                 self.stalls.bytes.update(|sum| sum + if is_stalled { bytes } else { 0 });
+                self.stalls.led_bytes.update(|sum| sum + if is_stalled && log.is_led_here { bytes } else { 0 });
             }
         }
         self.shared.changed.raise();

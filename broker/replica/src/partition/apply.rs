@@ -20,6 +20,7 @@ impl Partition {
         }
         self.verifications.forget();
         self.forget_cached();
+        self.log.borrow_mut().is_led_here = change.is_leader();
         let led_in = self.leads().then(|| self.leader_epoch());
         self.role = if change.is_leader() { Role::Elected(change.term) } else { Role::Follower };
         if self.role == Role::Follower {

@@ -145,6 +145,22 @@ fn a_stalled_log_is_named_and_leaves_room_for_the_others() {
 }
 
 #[test]
+fn a_leaders_stalled_batches_refuse_no_other_leader() {
+    let limits = Some(CoreLimits { unflushed_bytes: 10_000, ..CoreLimits::test_min() });
+    let mut running = Running::try_open(&SimDisk::new(1), StoreConfig { limits, ..config() }).unwrap();
+    let (store, stalled) = (running.store.clone(), running.create(1));
+    store.persist_entry(GROUP, batch(&stalled, 1, 1, 50_000));
+    running.settle();
+    running.run(store.tick(NOW)).unwrap();
+
+    for is_led_here in [false, true] {
+        stalled.borrow_mut().is_led_here = is_led_here;
+        running.run(store.tick(NOW)).unwrap();
+        assert_eq!((store.has_room_for_leaders(), store.has_room_for_producers()), (is_led_here, false));
+    }
+}
+
+#[test]
 fn the_logs_that_waited_longest_are_flushed_before_the_budget_is_used() {
     let limits = Some(CoreLimits { flush_bytes: 1 << 20, unflushed_bytes: 100_000, ..CoreLimits::test_min() });
     let mut running = Running::try_open(&SimDisk::new(1), StoreConfig { limits, ..config() }).unwrap();
