@@ -60,6 +60,31 @@ fn many_concurrent_changes_of_one_setting_all_succeed() {
 }
 
 #[test]
+fn concurrent_changes_never_combine_into_invalid_settings() {
+    let broker = Broker::start(Options::default().cores(1));
+    let mut clients: Vec<Client> = (0..24).map(|_| Client::connect(broker.bootstrap())).collect();
+    let set = |topic: &str, key: &str, value: usize| {
+        let set = AlterableConfig::default().with_name(text(key.to_owned())).with_value(Some(text(value.to_string())));
+        let resource = AlterConfigsResource::default().with_resource_type(TOPIC).with_configs(vec![set]);
+        let resources = vec![resource.with_resource_name(text(topic.to_owned()))];
+        IncrementalAlterConfigsRequest::default().with_resources(resources)
+    };
+
+    for topic in (0..10).map(|round| format!("contended-{round}")) {
+        assert_eq!(crate::records::create(&mut clients[0], &topic), 0);
+        // Each is valid alone, and the last two contradict each other.
+        let harmless = (0..22).map(|number| set(&topic, "retention.ms", 1_000_000 + number));
+        let lags = [set(&topic, "min.compaction.lag.ms", 2000), set(&topic, "max.compaction.lag.ms", 1000)];
+        for (client, request) in clients.iter_mut().zip(harmless.chain(lags)) {
+            assert!(client.request(1, &request));
+        }
+        let responses = clients.iter_mut().map(|client| client.response::<IncrementalAlterConfigsRequest>(1, PATIENCE));
+        let codes = responses.map(|response| response.unwrap().responses[0].error_code);
+        assert_eq!(codes.filter(|code| *code != 0).count(), 1);
+    }
+}
+
+#[test]
 fn many_topics_never_hold_the_core() {
     administer_topics(1000);
 }

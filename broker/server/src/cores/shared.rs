@@ -81,6 +81,8 @@ pub struct Shared {
     pub provider_keys: ProviderKeys,
     pub kerberos: Kerberos,
     pub(crate) token_index: TokenIndex,
+    /// Held while a change of settings is repeated after a conflict.
+    pub(crate) settings_retries: tokio::sync::Mutex<()>,
     /// Of the data directories and the write-ahead log's, as at the start.
     pub encryption: BTreeMap<PathBuf, Encryption>,
     pub ignored_settings: Vec<Ignored>,
@@ -246,6 +248,7 @@ impl Shared {
             kerberos: Kerberos::default(),
             ignored_settings: Vec::new(),
             token_index: TokenIndex::default(),
+            settings_retries: tokio::sync::Mutex::default(),
             encryption: BTreeMap::new(),
             recovery: Recovery::default(),
             drives: WatchedDrives::new(config),

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use thalweg_model::config::alter::AlterOp;
 use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::StrBytes;
@@ -19,8 +18,6 @@ use crate::request::{Context, View};
 const COMMANDS_PER_RUN_MAX: usize = 128;
 /// Each conflict means that another change has succeeded.
 const CONFLICTS_MAX: usize = 100;
-/// After so many conflicts, a change that only sets and deletes is sent without its condition.
-const PLAIN_CONFLICTS_MAX: usize = 3;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ResourceId {
@@ -71,14 +68,18 @@ pub(super) async fn alter_all<T: From<Altered> + Send + 'static>(
         Progress { rest, results: Vec::new(), mode: Mode { validate_only, is_current: false } }.plan_run(view)
     };
     let mut planned: (Progress<T>, Run) = context.apart(first).await;
+    let mut retry_turn = None;
     loop {
         let (mut progress, Run { changes, attempts }) = planned;
         let mut refusals = BTreeMap::new();
         changes.commit(&context.core, |command, refused| _ = refusals.insert(command, refused)).await;
         progress.note_outcomes(attempts, refusals);
+        drop(retry_turn.take());
 
-        if progress.rest.is_empty() {
-            return progress.results;
+        let Some(next) = progress.rest.front() else { return progress.results };
+        // Retries that overtake each other would take a quadratic number of attempts.
+        if next.conflicts > 0 {
+            retry_turn = Some(context.core.shared.settings_retries.lock().await);
         }
         planned = context.apart(move |view| progress.plan_run(view)).await;
     }
@@ -99,7 +100,7 @@ impl<T: From<Altered>> Progress<T> {
                 Ok(Some(command)) => {
                     self.set_result(&attempt, Ok(()));
                     changed.insert(attempt.asked.id.clone());
-                    run.changes.push(run.attempts.len(), attempt.relax(command));
+                    run.changes.push(run.attempts.len(), command);
                     run.attempts.push(attempt);
                 }
                 Ok(None) => self.set_result(&attempt, Ok(())),
@@ -128,19 +129,6 @@ impl<T: From<Altered>> Progress<T> {
         match self.results.get_mut(attempt.slot) {
             Some(earlier) => *earlier = result,
             None => self.results.push(result),
-        }
-    }
-}
-
-impl Attempt {
-    /// Concurrent changes of one resource would take a quadratic number of attempts. A conflict has made the image
-    /// current, and a plain change takes no value from it.
-    fn relax(&self, command: Command) -> Command {
-        let is_plain = matches!(&self.asked.wish, Ok(Wish::Alter(alterations))
-            if alterations.iter().all(|alteration| matches!(alteration.op, AlterOp::Set | AlterOp::Delete)));
-        match command {
-            Command::IfUnchanged { change, .. } if is_plain && self.conflicts >= PLAIN_CONFLICTS_MAX => *change,
-            command => command,
         }
     }
 }
