@@ -71,6 +71,22 @@ def test_a_start_at_the_end_waits_for_the_leader(api, third, settings, begin):
         assert await_records(instance) == ["next"]
 
 
+def test_a_commit_waits_for_the_offset_of_a_set_position(api, third):
+    topic = api.new_topic_on(3)
+    api.fill(topic, ["first"])
+    with api.instance(topic, MANUAL_COMMITS) as instance, ThreadPoolExecutor() as pool:
+        assert await_records(instance) == ["first"]
+        instance.commit()
+        with third.killed():
+            instance.tell("positions/beginning", partitions=place(topic))
+            committed = pool.submit(eventually, lambda: api.post(f"{instance.path}/offsets", {}).ok)
+            time.sleep(2)
+            assert not committed.done()
+        committed.result()
+        stored = ok(api.get(f"{instance.path}/offsets", {"partitions": place(topic)}))
+        assert column(stored["offsets"], "offset") == [0]
+
+
 def test_a_partition_without_a_leader_holds_up_no_records_and_starts_where_its_outage_began(nodes, api, third):
     healthy = api.new_topic_on(1)
     offline = api.new_topic_on(3)

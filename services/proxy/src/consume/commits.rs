@@ -126,11 +126,30 @@ impl State {
 
     /// For a client's commit that names no offsets.
     pub(super) async fn commit_delivered(&mut self) -> Result<()> {
+        self.resolve_sought().await?;
         let mut positions = self.positions(self.usual_cover());
         positions.retain(|place, _| self.has_advanced(place) || self.commits.sought.contains(place));
         self.commit(positions).await?;
         self.commit_starts().await?;
         self.renew_offsets().await
+    }
+
+    /// Fails while a position that the client has set, such as the beginning, has no offset yet.
+    async fn resolve_sought(&mut self) -> Result<()> {
+        if self.unresolved_sought().is_none() {
+            return Ok(());
+        }
+        let routed = self.route().await;
+        let Some(Place { topic, partition }) = self.unresolved_sought() else { return Ok(()) };
+        routed?;
+        Err(Code::Unavailable
+            .because(format_args!("No leader has reported the position in {topic}-{partition}. Try again.")))
+    }
+
+    fn unresolved_sought(&self) -> Option<&Place> {
+        let image = self.reader.access().image();
+        let lacks_offset = |place: &&Place| self.reader.cursor(place).is_some_and(|cursor| cursor.position().is_none());
+        self.commits.sought.iter().filter(lacks_offset).find(|place| place.find_in(&image).is_some())
     }
 
     /// For a client's commit of offsets. No record up to a position has a later epoch than the position.
