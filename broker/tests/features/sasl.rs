@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::{
-    ApiVersionsRequest, CreateDelegationTokenRequest, DescribeDelegationTokenRequest,
+    AlterUserScramCredentialsRequest, ApiVersionsRequest, CreateDelegationTokenRequest, DescribeDelegationTokenRequest,
     DescribeUserScramCredentialsRequest, ExpireDelegationTokenRequest, IncrementalAlterConfigsRequest, MetadataRequest,
     RenewDelegationTokenRequest,
 };
@@ -207,6 +207,40 @@ fn a_deleted_user_loses_its_connections_and_tokens() {
     assert!(matches!(idle.wire.reply(PATIENCE), Reply::Closed));
     assert!(Speaker::connect(&address).token(SHA256, &token.token_id, &token.hmac).is_err());
     assert!(is_served(&mut bob) && is_served(&mut admin));
+}
+
+#[test]
+fn no_concurrent_request_keeps_a_revoked_token_alive() {
+    let (_broker, address) = start(Options::default());
+    let log_in = |_| {
+        let mut admin = Speaker::connect(&address);
+        admin.plain(ADMIN).unwrap();
+        admin
+    };
+    let [mut first, mut second] = [(); 2].map(log_in);
+    let own_token = CreateDelegationTokenRequest::default().with_max_lifetime_ms(600_000);
+
+    for user in (0..5).map(|round| format!("user-{round}")) {
+        let expired = first.wire.ask(3, &own_token);
+        first.wire.request(2, &ExpireDelegationTokenRequest::default().with_hmac(expired.hmac.clone()));
+        let renewed = second.wire.ask(2, &RenewDelegationTokenRequest::default().with_hmac(expired.hmac.clone()));
+        let expiry = first.wire.response::<ExpireDelegationTokenRequest>(2, PATIENCE).unwrap();
+        assert_eq!(expiry.error_code, 0, "{renewed:?}");
+
+        for mechanism in [SHA256, Mechanism::Sha512] {
+            assert_eq!(alter(&mut first, set_password(mechanism, &user, "secret")), 0);
+        }
+        let mut owner = Speaker::connect(&address);
+        owner.scram(SHA256, &user, "secret").unwrap();
+        let orphaned = owner.wire.ask(3, &own_token);
+        first.wire.request(0, &delete(SHA256, &user));
+        assert_eq!(alter(&mut second, delete(Mechanism::Sha512, &user)), 0);
+        first.wire.response::<AlterUserScramCredentialsRequest>(0, PATIENCE).unwrap();
+
+        for token in [expired, orphaned] {
+            assert!(Speaker::connect(&address).token(SHA256, &token.token_id, &token.hmac).is_err());
+        }
+    }
 }
 
 #[test]

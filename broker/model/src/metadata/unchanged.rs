@@ -1,13 +1,13 @@
-//! Makes a change of settings depend on the settings that it was computed from.
+//! Makes a change of settings or of a delegation token depend on the state that it was computed from.
 //!
-//! Any node plans such a change, from its own image. Without the condition, one APPEND could overwrite another.
+//! Any node plans such a change, from its own image. Without the condition, one APPEND could overwrite another,
+//! and a renewal could revive a token that has just been expired.
 
-use super::{ClusterImage, Command, Outcome, Rejection};
+use super::{ClusterImage, Command, Outcome, Rejection, SecurityChange};
 use crate::config::Overrides;
 
 impl ClusterImage {
-    /// Wraps a change of settings, so that it is rejected if they differ from this image's by then. Requires cluster
-    /// level 7.
+    /// Wraps a change, so that it is rejected if its subject differs from this image's by then. Requires cluster level 7.
     pub fn if_unchanged(&self, change: Command) -> Command {
         Command::IfUnchanged { checksum: self.checksum_before(&change), change: Box::new(change) }
     }
@@ -16,7 +16,7 @@ impl ClusterImage {
         if self.checksum_before(&change) == checksum { self.execute(change) } else { Err(Rejection::SettingsChanged) }
     }
 
-    /// The checksum of the settings that a command changes.
+    /// The checksum of the state on which a command depends.
     fn checksum_before(&self, change: &Command) -> u32 {
         let settings = match change {
             Command::SetTopicConfigs { id, .. } => {
@@ -25,6 +25,14 @@ impl ClusterImage {
             Command::SetBrokerConfigs { node_id, .. } => self.broker_configs.get(node_id),
             Command::SetGroupConfigs { group, .. } => self.group_configs.get(group.as_str()),
             Command::SetClientMetrics { name, .. } => self.client_metrics.get(name.as_str()),
+            Command::ChangeSecurity { change: SecurityChange::RenewToken { token_id, .. } } => {
+                let token = self.security.tokens.get(token_id.as_str());
+                return token.map_or(0, |token| crc32c::crc32c(&token.expiry_timestamp_ms.to_be_bytes()));
+            }
+            Command::ChangeSecurity { change: SecurityChange::SetToken { token } } => {
+                let user = token.owner.strip_prefix("User:");
+                return u32::from(user.is_some_and(|user| self.security.scram_of(user).next().is_some()));
+            }
             _ => None,
         };
         settings.map_or(0, |settings| checksum(settings))

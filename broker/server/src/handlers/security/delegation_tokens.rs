@@ -4,23 +4,26 @@ use std::sync::Arc;
 
 use thalweg_cluster::controller::propose;
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{DelegationToken, SecurityChange};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, DelegationToken, SecurityChange};
 use thalweg_model::security::sasl::TokenSettings;
 use thalweg_model::security::{Principal, SecurityProtocol};
 use thalweg_protocol::error::ErrorCode;
 
 use crate::audit::Entry;
 use crate::handlers::changes::make_current;
-use crate::refused::Refused;
+use crate::refused::{Refused, SETTINGS_CHANGED};
 use crate::request::Context;
 
 /// The wire value for a missing timestamp.
 pub(super) const NO_TIME: i64 = -1;
+/// Each conflict means that another change of the token has succeeded.
+const CONFLICTS_MAX: usize = 100;
 
 /// A client that may use the token APIs, with the current configuration.
 pub(super) struct Asking {
     pub(super) principal: Arc<Principal>,
     config: Arc<Config>,
+    pub(super) image: Arc<ClusterImage>,
 }
 
 /// Kafka's `allowTokenRequests`: the client must have authenticated, and by other means than a token.
@@ -43,14 +46,7 @@ impl Asking {
         if config.sasl.tokens.is_none() {
             return Err(ErrorCode::DelegationTokenAuthDisabled);
         }
-        Ok(Self { principal: context.client.principal(), config })
-    }
-
-    /// Like [`Self::new`], before a change of a token's expiry. An image that lags would revive an expired token.
-    pub(super) async fn current(context: &Context) -> Result<Self, ErrorCode> {
-        let asking = Self::new(context)?;
-        make_current(&context.core).await.map_err(|refused| refused.code)?;
-        Ok(asking)
+        Ok(Self { principal: context.client.principal(), config, image: context.core.image() })
     }
 
     pub(super) fn settings(&self) -> Result<&TokenSettings, ErrorCode> {
@@ -60,8 +56,7 @@ impl Asking {
     /// The token with this secret.
     pub(super) async fn find(&self, context: &Context, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
         let settings = self.settings()?;
-        let image = context.core.image();
-        let found = context.core.shared.token_index.find(&image.security.tokens, settings, hmac).await;
+        let found = context.core.shared.token_index.find(&self.image.security.tokens, settings, hmac).await;
         found.ok_or(ErrorCode::DelegationTokenNotFound)
     }
 
@@ -93,7 +88,34 @@ pub(super) async fn audited(
     changed
 }
 
-/// Submits a token change to the controller.
-pub(super) async fn change(context: &Context, change: SecurityChange) -> Result<(), ErrorCode> {
-    propose::change(&context.core, change.into()).await.map(drop).map_err(|error| Refused::from(error).code)
+/// Commits the change of a token's expiry that `plan` derives from the current metadata, and returns the expiry. A
+/// change that another has overtaken is planned again.
+pub(super) async fn change_expiry(
+    context: &Context,
+    plan: impl AsyncFn(&Asking) -> Result<(SecurityChange, i64), ErrorCode>,
+) -> Result<i64, ErrorCode> {
+    if !is_client_known(context) {
+        return Err(ErrorCode::DelegationTokenRequestNotAllowed);
+    }
+    Asking::new(context)?;
+    make_current(&context.core).await.map_err(|refused| refused.code)?;
+
+    for _ in 0..CONFLICTS_MAX {
+        let asking = Asking::new(context)?;
+        let (planned, expiry_ms) = plan(&asking).await?;
+        match commit(context, conditional(&asking.image, planned)).await {
+            Err(SETTINGS_CHANGED) => {}
+            outcome => return outcome.map(|()| expiry_ms),
+        }
+    }
+    Err(SETTINGS_CHANGED)
+}
+
+/// A command that is rejected if the token's expiry, or the existence of its owner, differs from `image` by then.
+pub(super) fn conditional(image: &ClusterImage, change: SecurityChange) -> Command {
+    if image.level >= ClusterLevel::SAFEGUARDS { image.if_unchanged(change.into()) } else { change.into() }
+}
+
+pub(super) async fn commit(context: &Context, command: Command) -> Result<(), ErrorCode> {
+    propose::change(&context.core, command).await.map(drop).map_err(|error| Refused::from(error).code)
 }

@@ -17,6 +17,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::delegation_tokens::{self, NO_TIME};
+use crate::refused::SETTINGS_CHANGED;
 use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
@@ -73,9 +74,15 @@ async fn create(
         Ok((token, hmac))
     };
 
-    let (token, hmac) = context.compute(context.core.image().security.tokens.len(), planning).await?;
-    delegation_tokens::change(context, SecurityChange::SetToken { token: token.clone() }).await?;
-    Ok((token, hmac))
+    let image = context.core.image();
+    let (token, hmac) = context.compute(image.security.tokens.len(), planning).await?;
+    // A token would outlive an owner that is deleted meanwhile.
+    let command = delegation_tokens::conditional(&image, SecurityChange::SetToken { token: token.clone() });
+    match delegation_tokens::commit(context, command).await {
+        Ok(()) => Ok((token, hmac)),
+        Err(SETTINGS_CHANGED) => Err(ErrorCode::DelegationTokenRequestNotAllowed),
+        Err(code) => Err(code),
+    }
 }
 
 fn check_names(view: &View, request: &CreateDelegationTokenRequest, owner: &Principal) -> Result<(), ErrorCode> {

@@ -16,7 +16,8 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 pub(crate) async fn handle(context: Context, request: RenewDelegationTokenRequest) -> RenewDelegationTokenResponse {
     let response = RenewDelegationTokenResponse::default();
     let audited = |context| async move {
-        delegation_tokens::audited(&context, "token.renew", &request.hmac, renew(&context, &request)).await
+        let change = delegation_tokens::change_expiry(&context, async |asking| plan(&context, asking, &request).await);
+        delegation_tokens::audited(&context, "token.renew", &request.hmac, change).await
     };
     match context.run_to_end(audited).await {
         Ok(expiry_ms) => response.with_expiry_timestamp_ms(expiry_ms),
@@ -24,20 +25,19 @@ pub(crate) async fn handle(context: Context, request: RenewDelegationTokenReques
     }
 }
 
-async fn renew(context: &Context, request: &RenewDelegationTokenRequest) -> Result<i64, ErrorCode> {
-    if !delegation_tokens::is_client_known(context) {
-        return Err(ErrorCode::DelegationTokenRequestNotAllowed);
-    }
-    let asking = Asking::current(context).await?;
+async fn plan(
+    context: &Context,
+    asking: &Asking,
+    request: &RenewDelegationTokenRequest,
+) -> Result<(SecurityChange, i64), ErrorCode> {
     let now_ms = context.core.wall_clock().0;
-    if asking.find(context, &request.hmac).await?.has_expired(now_ms) {
+    // An expiry with the period 0 may have come in this very millisecond.
+    if asking.find(context, &request.hmac).await?.has_expired(now_ms + 1) {
         return Err(ErrorCode::DelegationTokenExpired);
     }
     let token = asking.find_own(context, &request.hmac).await?;
     let time_max_ms = asking.settings()?.expiry_time_ms;
     let time_ms = if request.renew_period_ms > 0 { request.renew_period_ms.min(time_max_ms) } else { time_max_ms };
     let expiry_timestamp_ms = token.max_timestamp_ms.min(now_ms.saturating_add(time_ms));
-    delegation_tokens::change(context, SecurityChange::RenewToken { token_id: token.token_id, expiry_timestamp_ms })
-        .await?;
-    Ok(expiry_timestamp_ms)
+    Ok((SecurityChange::RenewToken { token_id: token.token_id, expiry_timestamp_ms }, expiry_timestamp_ms))
 }

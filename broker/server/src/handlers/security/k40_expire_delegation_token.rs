@@ -15,7 +15,8 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 pub(crate) async fn handle(context: Context, request: ExpireDelegationTokenRequest) -> ExpireDelegationTokenResponse {
     let response = ExpireDelegationTokenResponse::default();
     let audited = |context| async move {
-        delegation_tokens::audited(&context, "token.expire", &request.hmac, expire(&context, &request)).await
+        let change = delegation_tokens::change_expiry(&context, async |asking| plan(&context, asking, &request).await);
+        delegation_tokens::audited(&context, "token.expire", &request.hmac, change).await
     };
     match context.run_to_end(audited).await {
         Ok(expiry_ms) => response.with_expiry_timestamp_ms(expiry_ms),
@@ -23,21 +24,19 @@ pub(crate) async fn handle(context: Context, request: ExpireDelegationTokenReque
     }
 }
 
-async fn expire(context: &Context, request: &ExpireDelegationTokenRequest) -> Result<i64, ErrorCode> {
-    if !delegation_tokens::is_client_known(context) {
-        return Err(ErrorCode::DelegationTokenRequestNotAllowed);
-    }
-    let token = Asking::current(context).await?.find_own(context, &request.hmac).await?;
+async fn plan(
+    context: &Context,
+    asking: &Asking,
+    request: &ExpireDelegationTokenRequest,
+) -> Result<(SecurityChange, i64), ErrorCode> {
+    let token = asking.find_own(context, &request.hmac).await?;
     let now_ms = context.core.wall_clock().0;
     if request.expiry_time_period_ms < 0 {
-        delegation_tokens::change(context, SecurityChange::DeleteToken { token_id: token.token_id }).await?;
-        return Ok(now_ms);
+        return Ok((SecurityChange::DeleteToken { token_id: token.token_id }, now_ms));
     }
     if token.has_expired(now_ms) {
         return Err(ErrorCode::DelegationTokenExpired);
     }
     let expiry_timestamp_ms = token.max_timestamp_ms.min(now_ms.saturating_add(request.expiry_time_period_ms));
-    delegation_tokens::change(context, SecurityChange::RenewToken { token_id: token.token_id, expiry_timestamp_ms })
-        .await?;
-    Ok(expiry_timestamp_ms)
+    Ok((SecurityChange::RenewToken { token_id: token.token_id, expiry_timestamp_ms }, expiry_timestamp_ms))
 }
