@@ -5,6 +5,7 @@
 pub mod admin;
 pub mod audit;
 pub mod diagnostics;
+pub mod imported_keys;
 pub mod link;
 pub mod loss;
 pub mod pattern;

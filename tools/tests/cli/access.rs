@@ -186,3 +186,32 @@ fn an_address_beats_the_current_profile_and_gets_none_of_its_secrets() {
     run("profile delete test").ok();
     assert_eq!(run("profile list --json").json()["profiles"][0]["current"], false);
 }
+
+/// Apache Kafka 4.3.1 wrote the dump, after a change of alice's password and the deletion of carol.
+#[test]
+fn users_of_kafka_keep_their_passwords() {
+    let (operator, _broker) = secured();
+    let dump = include_str!("testdata/kafka-users.txt");
+    let import = |options: &str| operator.pipe(dump, format!("user import - {options}").trim());
+    let logs_in = |password: &str| {
+        operator.pipe(password, "profile create alice --from site --user alice --replace");
+        let listed = operator.run("topic list --profile alice").code == Some(0);
+        operator.run("profile delete alice");
+        listed
+    };
+    operator.pipe("local-secret", "user create alice --mechanism SCRAM-SHA-256,SCRAM-SHA-512").ok();
+    assert!(import("").failed().contains("--replace"));
+    assert!(import("--replace --dry-run").ok().contains("would import 2 users"));
+    assert!(import("--if-not-exists").ok().contains("imported 1 user"));
+    assert_eq!(["local-secret", "alice-secret"].map(logs_in), [true, false]);
+
+    assert!(import("--replace").ok().contains("imported 1 user"));
+    assert_eq!(["local-secret", "alice-old", "alice-secret"].map(logs_in), [false, false, true]);
+    assert!(import("").ok().contains("imported 0 users"));
+    let listed = operator.run("user list --json").json();
+    let expected = [
+        json!({"name": "alice", "mechanisms": ["SCRAM-SHA-512"]}),
+        json!({"name": "bob \"b\", é", "mechanisms": ["SCRAM-SHA-256", "SCRAM-SHA-512"]}),
+    ];
+    assert_eq!(listed["users"].as_array().unwrap()[1..], expected);
+}

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_client::{Brokers, To, check_with_message, text};
 use thalweg_messages::admin::{AdminReply, AdminRequest, ComparedCredential};
+use thalweg_messages::imported_keys::{self, ImportedKeys};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -19,7 +20,11 @@ use crate::{Error, Result, nodes};
 pub const MECHANISMS: [(Mechanism, i8); 2] = [(Mechanism::Sha256, 1), (Mechanism::Sha512, 2)];
 const ITERATIONS: u32 = 8192;
 
+const IMPORTS_PER_REQUEST: usize = 1000;
+
 pub type Users = BTreeMap<String, Vec<Mechanism>>;
+/// A user's credentials, by the numbers of their mechanisms in Kafka's protocol.
+pub type Credentials = BTreeMap<i8, Credential>;
 
 /// A password's hash for each mechanism.
 pub struct Hashes(Vec<(Mechanism, ScramCredentialUpsertion)>);
@@ -63,6 +68,56 @@ pub async fn has_password(brokers: &mut impl Brokers, user: &str, password: &str
     });
     let compared = compare(brokers, user, stored_keys.collect()).await?;
     Ok(compared.map(|all| !all.is_empty() && all.iter().all(|credential| credential.matches)))
+}
+
+/// Whether a user has exactly these credentials.
+pub async fn has_credentials(brokers: &mut impl Brokers, user: &str, credentials: &Credentials) -> Result<bool> {
+    let stored_keys = credentials.values().map(|credential| credential.stored_key.clone()).collect();
+    let compared = compare(brokers, user, stored_keys).await?;
+    Ok(compared.is_some_and(|all| all.len() == credentials.len() && all.iter().all(|credential| credential.matches)))
+}
+
+/// Gives each user exactly these credentials. `known` are the users so far. Returns when all running nodes know them.
+pub async fn import(brokers: &mut impl Brokers, users: &BTreeMap<String, Credentials>, known: &Users) -> Result<()> {
+    // A request may change only one credential of a user.
+    for (mechanism, number) in MECHANISMS {
+        let of_mechanism = users.iter().filter_map(|(name, has)| Some(imported(name, number, has.get(&number)?)));
+        for upsertions in of_mechanism.collect::<Vec<_>>().chunks(IMPORTS_PER_REQUEST) {
+            let request = AlterUserScramCredentialsRequest::default().with_upsertions(upsertions.to_vec());
+            for result in brokers.call_controller(&request).await?.results {
+                let what = format!("cannot import the {} keys of user `{}`", mechanism.name(), result.user);
+                check_with_message(&what, result.error_code, result.error_message.as_deref())?;
+            }
+        }
+    }
+
+    // An old password must not stay valid with another mechanism.
+    for (name, credentials) in users {
+        let Some(has) = known.get(name) else { continue };
+        let imported = mechanisms_of(credentials);
+        remove(brokers, name, |mechanism| has.contains(mechanism) && !imported.contains(mechanism)).await?;
+    }
+    await_all(brokers, async |brokers, node| {
+        let listed = list(brokers, node).await?;
+        Ok(users.iter().all(|(name, credentials)| listed.get(name) == Some(&mechanisms_of(credentials))))
+    })
+    .await;
+    Ok(())
+}
+
+pub fn mechanisms_of(credentials: &Credentials) -> Vec<Mechanism> {
+    let present = MECHANISMS.into_iter().filter(|(_, number)| credentials.contains_key(number));
+    present.map(|(mechanism, _)| mechanism).collect()
+}
+
+fn imported(name: &str, mechanism: i8, credential: &Credential) -> ScramCredentialUpsertion {
+    let Credential { salt, iterations, stored_key, server_key } = credential.clone();
+    let keys = ImportedKeys { iterations: iterations.cast_signed(), stored_key, server_key };
+    ScramCredentialUpsertion::default()
+        .with_name(text(name))
+        .with_mechanism(mechanism)
+        .with_salt(salt.into())
+        .with_unknown_tagged_field(imported_keys::TAG, keys.encode().into())
 }
 
 async fn compare(

@@ -10,7 +10,7 @@ use thalweg_client::To;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::scram::Mechanism;
 
-use super::rules;
+use super::{import, rules};
 use crate::cli::Global;
 use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
@@ -32,6 +32,8 @@ pub(crate) enum Command {
     },
     /// Change a user's password
     Password(Credential),
+    /// Copy users with their SCRAM keys from a dump of Kafka's metadata
+    Import(import::Import),
     /// List users
     #[command(visible_alias = "ls")]
     List,
@@ -102,6 +104,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Password(credential) => {
             set_password(global, &mut cluster, credential, find(&users, &credential.name)?)
         }
+        Command::Import(arguments) => import::run(global, &mut cluster, &users, arguments),
         Command::Delete { name } => delete(global, &mut cluster, name, find(&users, name)?),
         Command::List => {
             let list = List { users: users.iter().map(|(name, has)| User::new(name, has)).collect() };

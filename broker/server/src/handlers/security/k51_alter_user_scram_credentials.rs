@@ -3,10 +3,11 @@
 //! Behaviour: sets and deletes credentials, as Kafka's `ScramControlManager` does. A user may appear once per request.
 //! The client sends the salted password, and only the keys derived from it are stored. Each node accepts a credential
 //! as soon as the change reaches its image. Unlike in Kafka, a user's delegation tokens are deleted with its last
-//! credential, because they would keep logging it in.
+//! credential, because they would keep logging it in. An upsertion can also bring [`ImportedKeys`] in place of a password.
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::imported_keys::{self, ImportedKeys};
 use thalweg_model::limits::{CREDENTIAL_TEXT_MAX_BYTES, CREDENTIALS_MAX};
 use thalweg_model::metadata::{ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 use thalweg_model::security::Principal;
@@ -30,6 +31,8 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 /// Kafka's `ScramControlManager.MAX_ITERATIONS`.
 const ITERATIONS_MAX: u32 = 16_384;
 
+/// The users that lose a credential, with the positions of their results.
+type SlotsByUser = BTreeMap<String, usize>;
 type Planned = BTreeMap<StrBytes, Result<SecurityChange, Refused>>;
 
 pub(crate) async fn handle(
@@ -41,23 +44,32 @@ pub(crate) async fn handle(
     // A deletion searches all tokens.
     let tokens = if request.deletions.is_empty() { 0 } else { context.core.image().security.tokens.len() };
     let items = request.deletions.len() + request.upsertions.len() + tokens;
-    let (mut results, changes) = context.compute(items, move |view| prepare(view, request, current)).await;
+    let Prepared { mut results, changes, deleted } =
+        context.compute(items, move |view| prepare(view, request, current)).await;
 
-    let fail = |slot: usize, refused: Refused| {
+    let mut fail = |slot: usize, refused: Refused| {
         if let Some(result) = results.get_mut(slot) {
             refused.write(&mut result.error_code, &mut result.error_message);
         }
     };
-    changes.commit(&context.core, fail).await;
+    changes.commit(&context.core, &mut fail).await;
+
+    // Meanwhile, other requests may have deleted a user's other credential, or created a token.
+    if !deleted.is_empty() {
+        let late = context.compute(items, move |view| delete_tokens(&view.image.security, &deleted, 0)).await;
+        late.commit(&context.core, fail).await;
+    }
     AlterUserScramCredentialsResponse::default().with_results(results)
 }
 
-/// The result for each user unless its commit fails, and the commands.
-fn prepare(
-    view: &View,
-    request: AlterUserScramCredentialsRequest,
-    current: Result<(), Refused>,
-) -> (Vec<Altered>, Changes) {
+struct Prepared {
+    /// The result for each user unless its commit fails.
+    results: Vec<Altered>,
+    changes: Changes,
+    deleted: SlotsByUser,
+}
+
+fn prepare(view: &View, request: AlterUserScramCredentialsRequest, current: Result<(), Refused>) -> Prepared {
     let security = &view.image.security;
     let planned = if view.check_cluster(Operation::Alter).is_err() {
         refuse_all(&request, ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed.")
@@ -67,9 +79,14 @@ fn prepare(
         plan(security, request)
     };
 
+    let mut deleted = SlotsByUser::new();
+    for (slot, change) in planned.values().enumerate() {
+        if let Ok(SecurityChange::DeleteScramCredential { user, .. }) = change {
+            deleted.insert(user.clone(), slot);
+        }
+    }
     // The tokens go first, so that the retry of an interrupted request still finds their owner.
-    let mut changes = Changes::default();
-    delete_orphaned_tokens(security, &planned, &mut changes);
+    let mut changes = delete_tokens(security, &deleted, 1);
 
     let mut results = Vec::with_capacity(planned.len());
     for (slot, (user, change)) in planned.into_iter().enumerate() {
@@ -80,7 +97,7 @@ fn prepare(
         }
         results.push(result);
     }
-    (results, changes)
+    Prepared { results, changes, deleted }
 }
 
 fn refuse_all(request: &AlterUserScramCredentialsRequest, code: ErrorCode, why: &str) -> Planned {
@@ -120,30 +137,39 @@ fn delete(security: &SecurityImage, deletion: &Deletion) -> Result<SecurityChang
     Ok(SecurityChange::DeleteScramCredential { user: deletion.name.to_string(), mechanism })
 }
 
-/// Deletes the tokens of the users whose last credential is deleted.
-fn delete_orphaned_tokens(security: &SecurityImage, planned: &Planned, changes: &mut Changes) {
+/// Deletes the tokens of those `users` that have at most so many credentials.
+fn delete_tokens(security: &SecurityImage, users: &SlotsByUser, credentials_max: usize) -> Changes {
     let mut slots_by_owner = BTreeMap::new();
-    for (slot, change) in planned.values().enumerate() {
-        if let Ok(SecurityChange::DeleteScramCredential { user, .. }) = change
-            && security.scram_of(user).count() == 1
-        {
-            slots_by_owner.insert(Principal::user(user.as_str()).to_string(), slot);
+    for (user, slot) in users {
+        if security.scram_of(user).count() <= credentials_max {
+            slots_by_owner.insert(Principal::user(user.as_str()).to_string(), *slot);
         }
     }
+
+    let mut changes = Changes::default();
     if slots_by_owner.is_empty() {
-        return;
+        return changes;
     }
     for token in security.tokens.values() {
         if let Some(slot) = slots_by_owner.get(&token.owner) {
             changes.push(*slot, SecurityChange::DeleteToken { token_id: token.token_id.clone() }.into());
         }
     }
+    changes
 }
 
 fn set(security: &SecurityImage, upsertion: &Upsertion, room: &mut Room) -> Result<SecurityChange, Refused> {
     let mechanism = check(&upsertion.name, upsertion.mechanism)?;
     let refused = |why: &str| Err(Refused::new(ErrorCode::UnacceptableCredential, why));
-    let iterations = match u32::try_from(upsertion.iterations) {
+    let key_len = scram::Mechanism::from(mechanism).key_len();
+    let imported = match upsertion.unknown_tagged_fields.get(&imported_keys::TAG) {
+        Some(bytes) => match ImportedKeys::decode(bytes, key_len) {
+            Some(keys) => Some(keys),
+            None => return refused("The keys have the wrong length"),
+        },
+        None => None,
+    };
+    let iterations = match u32::try_from(imported.as_ref().map_or(upsertion.iterations, |keys| keys.iterations)) {
         Ok(iterations) if iterations > ITERATIONS_MAX => return refused("Too many iterations"),
         Ok(iterations) if iterations >= scram::Mechanism::ITERATIONS_MIN => iterations,
         _ => return refused("Too few iterations"),
@@ -155,7 +181,10 @@ fn set(security: &SecurityImage, upsertion: &Upsertion, room: &mut Room) -> Resu
         room.take()?;
     }
     let salt = upsertion.salt.to_vec();
-    let credential = Credential::of_salted_password(mechanism.into(), &upsertion.salted_password, salt, iterations);
+    let credential = match imported {
+        Some(ImportedKeys { stored_key, server_key, .. }) => Credential { salt, iterations, stored_key, server_key },
+        None => Credential::of_salted_password(mechanism.into(), &upsertion.salted_password, salt, iterations),
+    };
     let credential = ScramCredential::encode(&credential);
     Ok(SecurityChange::SetScramCredential { user: upsertion.name.to_string(), mechanism, credential })
 }
