@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use thalweg_testkit::certificates::{Authority, write};
-use thalweg_testkit::{Options, Secured};
+use thalweg_testkit::{Broker, Options, Secured};
 
 use super::{becomes, eventually, numbers, one, one_with, options, three};
 use crate::provider::{ISSUER, Provider, Signer};
@@ -98,6 +98,14 @@ fn rules_quotas_and_schemas_are_followed_on_request() {
     west.says("acl list", "alice");
     west.says("quota list", "alice");
     west.says(&format!("schema list --registry http://{}", node.registry()), "orders-value");
+    let create = |subject, broker: &Broker| {
+        format!("schema create {subject} {} --registry http://{}", file.display(), broker.registry())
+    };
+    west.run(&create("orders-value", &node));
+    west.refuses(&create("later-value", &node), "`thalweg link promote east --topics _schemas`");
+    west.run("link promote east --topics _schemas --quiet 0s");
+    eventually(|| west.try_run(&create("later-value", &node)));
+    east.refuses(&create("later-value", &source), "has moved it to another cluster");
     east.run("acl revoke alice --topic orders --produce");
     becomes((false, true), || ["alice", "bob"].map(|user| west.run("acl list").contains(user)).into());
 }

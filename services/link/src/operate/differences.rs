@@ -30,7 +30,7 @@ pub(super) async fn find(site: &impl Site, source: &impl SourceCluster, link: &L
     let remarks = [
         (
             true,
-            "Users are not copied, because a cluster gives out no passwords. Create them with `thalweg user create`.",
+            "Users are not copied, because a cluster gives out no passwords. Use `thalweg user create` or `thalweg user import`.",
         ),
         (
             shares_ids && !has_prefix,

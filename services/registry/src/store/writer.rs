@@ -125,6 +125,21 @@ impl Writer<'_> {
 
     fn check_topic(&self) -> Result<()> {
         let Some(topic) = self.store.topic() else { return Ok(()) };
+        if let Some(mirror) = topic.active_mirror() {
+            let link = &mirror.link;
+            refuse!(
+                NotPermitted,
+                "This registry is a read-only copy that link '{link}' keeps. Register the schema at the source, \
+                 or move the registry here with `thalweg link promote {link} --topics {TOPIC}`."
+            );
+        }
+        if let Some(fence) = &topic.fence {
+            refuse!(
+                NotPermitted,
+                "This registry is read-only, because link '{}' has moved it to another cluster. Register the schema there.",
+                fence.link
+            );
+        }
         let policy = self.store.broker.host().config().topic_config(&topic.configs).cleanup_policy;
         if policy.delete {
             refuse!(
