@@ -30,18 +30,19 @@ pub enum LossKind {
     UnknownSettings,
     /// A failover would stop a source that still serves, or take writes beside it.
     LiveSource,
+    /// An open transaction would be aborted, although its producer may count on its commit.
+    OpenTransactions,
 }
 
 impl LossKind {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::ExpiredRecords,
         Self::RemovedRecords,
         Self::MissingOffsets,
         Self::StalePartitions,
         Self::SplitTransactions,
         Self::UnknownSettings,
-        Self::LiveSource,
-    ];
+        Self::LiveSource, Self::OpenTransactions];
 
     /// The word by which an operator accepts it.
     pub const fn name(self) -> &'static str {
@@ -52,6 +53,7 @@ impl LossKind {
             Self::StalePartitions => "stale-partitions",
             Self::SplitTransactions => "split-transactions",
             Self::UnknownSettings => "unknown-settings",
+            Self::OpenTransactions => "open-transactions",
             Self::LiveSource => "live-source",
         }
     }

@@ -3,6 +3,7 @@
 //! The transaction coordinators hold their markers back while the leaders report their offsets. No transaction is then
 //! committed in part, and every commit that another one has read from is included.
 
+mod commits;
 mod cover;
 mod findings;
 mod rounds;
@@ -14,6 +15,7 @@ use thalweg_messages::link::{CutStep, Survey};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_replica::replication::cut::READING_TIME_MAX;
 
+pub use self::commits::{store_commits, withdraw_commits};
 pub use self::cover::{Cover, Covers};
 pub use self::findings::{Findings, Led, Terms};
 pub use self::rounds::Rounds;

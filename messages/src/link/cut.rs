@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{LinkMarks, Marks, MetadataVersion, Tie, TieLog};
+use super::{Commit, CommitQuery, CommitReport, LinkMarks, Marks, MetadataVersion, Tie, TieLog};
 use crate::remote::SavedEnd;
 
 /// A link's stored cut. A topic in trouble stays at an earlier moment, with all that transactions tie to it.
@@ -108,6 +108,9 @@ pub enum CutStep {
     /// reports [`Survey::unmarked`].
     HoldLeniently {
         id: u64,
+        /// They also report [`Survey::commits`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        commits: Option<CommitQuery>,
     },
     /// The leaders report these topics, and the groups that match the expression.
     Read {
@@ -155,6 +158,11 @@ pub enum CutStep {
     /// send a heartbeat soon.
     EndSessions {
         topics: Vec<String>,
+    },
+    /// The transaction coordinators withdraw their commits in these topics, and then store their share of these commits.
+    StoreCommits {
+        withdrawn_topics: BTreeSet<String>,
+        commits: Vec<Commit>,
     },
     /// The leaders report the transactions that were open at these ends.
     OpenAt {
@@ -219,6 +227,9 @@ pub struct Survey {
     /// The producers whose open transactions have offsets of the step's topics, if the cluster has links.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub staging: Vec<i64>,
+    /// The commits that were decided before a hold.
+    #[serde(default, skip_serializing_if = "CommitReport::is_empty")]
+    pub commits: CommitReport,
 }
 
 impl Survey {
@@ -239,6 +250,7 @@ impl Survey {
         self.checksums.extend(other.checksums);
         self.mirrored.extend(other.mirrored);
         self.fenced.extend(other.fenced);
+        self.commits.add(other.commits);
         self.staging.extend(other.staging);
     }
 }

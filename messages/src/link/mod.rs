@@ -1,5 +1,6 @@
 //! The admin API's requests for cluster links: from operators, from the cluster at the other end, and between nodes.
 
+mod commits;
 mod cut;
 mod offer;
 mod problem;
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+pub use self::commits::{Commit, CommitCursor, CommitOutcome, CommitQuery, CommitReport};
 pub use self::cut::{Bounds, Cut, CutKind, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Quorum, Survey};
 pub use self::offer::{
     Digests, GroupPosition, History, LinkMark, LinkMarks, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Bounds, CutHold, CutKind, GroupOffsets, MetadataVersion, TieStep};
+use super::{Bounds, CommitQuery, CommitReport, CutHold, CutKind, GroupOffsets, MetadataVersion, TieStep};
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OfferRequest {
@@ -18,6 +18,9 @@ pub struct OfferRequest {
     pub since: Option<Since>,
     /// The link's own cluster. Positions that came from there are not offered back.
     pub cluster: Option<String>,
+    /// A source below cluster level 7 ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commits: Option<CommitQuery>,
 }
 
 /// A group's offset in one partition.
@@ -86,6 +89,12 @@ pub struct Offer {
     pub link_marks: LinkMarks,
     pub ties: Vec<Tie>,
     pub history: Option<History>,
+    /// The commits in its topics. A topic with bounds has their markers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commits: Option<CommitReport>,
+    /// A coordinator has not reported its commits.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_commits: bool,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

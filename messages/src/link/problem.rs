@@ -22,6 +22,7 @@ pub enum Problem {
     Rules,
     HeldGrants,
     Quotas,
+    Commits,
     FailoverWaits,
     FailbackWaits,
     PromotionWaits,
@@ -32,7 +33,7 @@ impl Problem {
     /// Settings that the mirrors or the groups lack.
     pub const SETTINGS: [Self; 3] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings];
     /// Positions, rules and quotas that this cluster lacks.
-    pub const STATE: [Self; 11] = [
+    pub const STATE: [Self; 12] = [
         Self::HeldGroups,
         Self::CutOffsets,
         Self::SourceGroups,
@@ -43,8 +44,7 @@ impl Problem {
         Self::RewoundGroups,
         Self::Rules,
         Self::HeldGrants,
-        Self::Quotas,
-    ];
+        Self::Quotas, Self::Commits];
     pub const WAITS: [Self; 3] = [Self::FailoverWaits, Self::FailbackWaits, Self::PromotionWaits];
 
     pub const fn title(self) -> &'static str {
@@ -69,6 +69,7 @@ impl Problem {
             Self::Rules => "access rules",
             Self::HeldGrants => "grants are held back",
             Self::Quotas => "quotas",
+            Self::Commits => "the transactional ids",
             Self::FailoverWaits => "the failover waits",
             Self::FailbackWaits => "the failback waits",
             Self::PromotionWaits => "the promotion waits",

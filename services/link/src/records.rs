@@ -12,18 +12,20 @@ pub enum Record {
     Cut,
     Positions,
     Entries,
+    Commits,
     /// The rules and quotas that a link of release 0.3.0 has added.
     Access,
 }
 
 impl Record {
-    pub(crate) const ALL: [Self; 4] = [Self::Cut, Self::Positions, Self::Entries, Self::Access];
+    pub(crate) const ALL: [Self; 5] = [Self::Cut, Self::Positions, Self::Entries, Self::Access, Self::Commits];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Cut => "cut",
             Self::Positions => "positions",
             Self::Entries => "entries",
+            Self::Commits => "commits",
             Self::Access => "access",
         }
     }

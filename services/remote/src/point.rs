@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use thalweg_messages::link::GroupOffsets;
+use thalweg_messages::link::{Commit, GroupOffsets};
 use thalweg_messages::remote::{CutSummary, TopicSummary};
 use thalweg_model::metadata::{ImageRecord, json};
 use thalweg_raft_types::remote::{Extent, ObjectId, SegmentList, Span};
@@ -69,6 +69,9 @@ pub(crate) struct Point {
     /// Another copy of the cluster had a sign of life in the folder, so the cuts around this one may be from either.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_rival: bool,
+    /// The producers' last commits whose records are all in the cut, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) commits: Vec<Commit>,
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]

@@ -198,6 +198,11 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
         groups::in_use(self.as_ref().client.clone(), self.members().await.up, is_wanted).await
     }
 
+    async fn create_transaction_log(&self) -> Result<()> {
+        self.as_ref().client.clone().find_coordinator(Key::Transaction("any")).await?;
+        self.submit(vec![Command::nothing()]).await
+    }
+
     async fn share_groups(&self, node: i32) -> Result<Vec<String>> {
         shares::groups_of(self.as_ref().client.clone(), node).await
     }

@@ -61,6 +61,11 @@ pub trait Cluster: Clone + 'static {
         Ok(BTreeMap::new())
     }
 
+    /// Returns when [`Self::image`] has `__transaction_state`. A cluster that always has it need not do anything.
+    async fn create_transaction_log(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// The share groups that a node coordinates. A cluster without coordinators for them has none.
     async fn share_groups(&self, _node: i32) -> Result<Vec<String>> {
         Ok(Vec::new())

@@ -3,7 +3,7 @@
 //! An application writes its results, commits its offsets, and then deletes its input. A cut that reads in the opposite
 //! order has the results before each offset, and the input after it.
 
-use thalweg_messages::link::{Bounds, CutStep};
+use thalweg_messages::link::{Bounds, CommitQuery, CutStep};
 use thalweg_model::internal_topics::TRANSACTIONS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 
@@ -40,13 +40,14 @@ impl Rounds {
         topics: &[String],
         groups: Option<&str>,
         is_selected: &dyn Fn(&str) -> bool,
+        commits: Option<CommitQuery>,
     ) -> Result<Self> {
         // Waiting for a silent node again would outlast the hold.
         let ask_all = |step| ask(cluster, image, &starts.nodes, step);
         let read = |groups: Option<&str>| CutStep::Read { topics: topics.to_vec(), groups: groups.map(str::to_owned) };
         let id = cluster.unique_id().as_u64_pair().1;
 
-        let held = ask_all(CutStep::HoldLeniently { id }).await;
+        let held = ask_all(CutStep::HoldLeniently { id, commits }).await;
         let offsets = if groups.is_some() { ask_all(read(groups)).await } else { Findings::default() };
         let ends = ask_all(read(None)).await;
         let released = ask_all(CutStep::Release { id }).await;

@@ -6,6 +6,7 @@ use thalweg_model::limits::BATCH_MAX_BYTES;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::records::BatchBuilder;
 
+use super::commits::CommitRecord;
 use super::effect::{Effect, replies};
 use super::limits::MARKER_RETRY_MS;
 use super::metadata::Metadata;
@@ -20,6 +21,8 @@ pub(super) enum Change {
     Next { id: StrBytes, next: Box<Metadata> },
     /// These ids are removed.
     Gone(Vec<StrBytes>),
+    /// Changes of the copied commits.
+    Commits(Vec<CommitRecord>),
 }
 
 /// The action that follows an append.
@@ -34,6 +37,7 @@ pub(super) enum Completion {
     /// The last step of a transaction.
     Completed,
     Expired,
+    Copied,
     /// An ongoing transaction has its start by the corrected clock.
     Redated,
 }
@@ -98,6 +102,7 @@ impl TransactionShard {
         let version = self.config.version;
         let records = match change {
             Change::Next { id, next } => vec![record_codec::encode(id, Some(next), version)],
+            Change::Commits(records) => records.iter().map(CommitRecord::encode).collect(),
             Change::Gone(ids) => ids.iter().map(|id| record_codec::encode(id, None, version)).collect(),
         };
         // `max.message.bytes` limits a transaction when it grows. It must still end after that setting is lowered.
@@ -132,6 +137,7 @@ impl TransactionShard {
     fn complete(&mut self, pending: PendingAppend, result: Result<(), ErrorCode>) {
         match pending.change {
             Change::Next { id, next } => self.settle(&id, *next, pending.completion, result),
+            Change::Commits(records) => self.settle_commits(records, result.is_ok()),
             Change::Gone(ids) => self.expired(&ids, result.is_ok()),
         }
     }
@@ -166,7 +172,7 @@ impl TransactionShard {
                     self.begin_marking(id);
                 }
             }
-            Completion::Completed | Completion::Expired | Completion::Redated => {}
+            Completion::Completed | Completion::Copied | Completion::Expired | Completion::Redated => {}
         }
     }
 

@@ -50,6 +50,10 @@ impl TransactionShard {
             return Err(ErrorCode::InvalidRequest);
         }
         self.check_serving()?;
+        if commit && let Some(answer) = self.repeat_copied(id, producer, version) {
+            self.reply(token, Ok(answer?));
+            return Ok(());
+        }
         let transaction = self.transaction(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
         let bumped = version.bumps_epochs();
         let verdict =

@@ -20,6 +20,7 @@ impl TransactionShard {
     pub fn load(&mut self, batch: &[u8]) -> Result<(), LoadError> {
         LOG.each_record(batch, record_codec::decode, |record| match record {
             Record::Transaction(id, metadata) => self.replay(id, metadata.map(|metadata| *metadata)),
+            Record::Commit(record) => self.commits.apply(record),
             Record::Other(_) => {}
         })
     }
@@ -29,6 +30,7 @@ impl TransactionShard {
             // This state is never written, because an id ends with a tombstone.
             Some(metadata) if metadata.state == State::Dead => drop(self.transactions.swap_remove(&id)),
             Some(metadata) => {
+                self.commits.follow(&id, &metadata);
                 let inherited = !metadata.partitions.is_empty();
                 let mut transaction = Transaction::new(id.clone(), metadata);
                 transaction.inherited = inherited;
@@ -42,6 +44,7 @@ impl TransactionShard {
     pub fn loaded(&mut self, now: Now) -> Vec<Effect> {
         self.begin(now);
         self.phase = Phase::Serving;
+        self.commits.note_loaded(now.date);
         self.inherit_deadlines();
         self.transactions.values_mut().for_each(|transaction| transaction.weigh(&self.memory));
         self.abort_at = Some(self.after(self.config.abort_interval_ms));

@@ -24,6 +24,7 @@
 
 mod add;
 mod append;
+mod commits;
 mod driven;
 mod effect;
 mod end;
@@ -45,6 +46,7 @@ mod ties;
 mod timeouts;
 mod version;
 
+pub use commits::ForeignLog;
 pub use effect::{Effect, Marking, Producer, Response, TopicPartition, replies};
 pub use query::{Described, Filter, Listed};
 pub use shard::{TransactionConfig, TransactionShard};

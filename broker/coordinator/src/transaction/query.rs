@@ -8,7 +8,6 @@ use thalweg_protocol::{ProducerId, StrBytes, TimestampMs};
 
 use super::ErrorCode;
 use super::effect::{Producer, TopicPartition};
-use super::metadata::Transaction;
 use super::shard::TransactionShard;
 use super::state::State;
 use crate::Now;
@@ -46,11 +45,10 @@ pub struct Filter {
 }
 
 impl Filter {
-    fn passes(&self, transaction: &Transaction, now: TimestampMs) -> bool {
-        let current = &transaction.current;
-        let running_ms = now.0.saturating_sub(current.started_at.0);
-        self.states.as_ref().is_none_or(|states| states.contains(&current.state))
-            && (self.producer_ids.is_empty() || self.producer_ids.contains(&current.producer.id))
+    fn passes(&self, state: State, producer: ProducerId, started_at: TimestampMs, now: TimestampMs) -> bool {
+        let running_ms = now.0.saturating_sub(started_at.0);
+        self.states.as_ref().is_none_or(|states| states.contains(&state))
+            && (self.producer_ids.is_empty() || self.producer_ids.contains(&producer))
             && self.duration_ms.is_none_or(|duration_ms| running_ms > duration_ms)
     }
 
@@ -71,7 +69,9 @@ impl TransactionShard {
             return Err(ErrorCode::InvalidRequest);
         }
         self.check_serving()?;
-        let transaction = self.transaction(id).ok_or(ErrorCode::TransactionalIdNotFound)?;
+        let Some(transaction) = self.transaction(id) else {
+            return self.describe_copied(id).ok_or(ErrorCode::TransactionalIdNotFound);
+        };
         let current = &transaction.current;
         Ok(Described {
             producer: current.producer,
@@ -91,16 +91,25 @@ impl TransactionShard {
     }
 
     /// Lists the transactional ids at these positions that pass the filter, apart from its pattern. A removal moves
-    /// other ids only to lower positions.
+    /// other ids only to lower positions. The first page also has the ids that only a copied commit names.
     pub fn list(&self, filter: &Filter, positions: Range<usize>, now: Now) -> Result<Vec<Listed>, ErrorCode> {
         self.check_serving()?;
         let page = self.transactions.values().skip(positions.start).take(positions.len());
-        let passing = page.filter(|transaction| filter.passes(transaction, now.date));
+        let passing = page.filter(|transaction| {
+            let current = &transaction.current;
+            filter.passes(current.state, current.producer.id, current.started_at, now.date)
+        });
         let listed = passing.map(|transaction| Listed {
             id: transaction.id.clone(),
             producer_id: transaction.current.producer.id,
             state: transaction.current.state,
         });
-        Ok(listed.collect())
+        let mut listed: Vec<Listed> = listed.collect();
+
+        if positions.start == 0 {
+            let passes = |copied: &Listed| filter.passes(copied.state, copied.producer_id, TimestampMs::NONE, now.date);
+            listed.extend(self.list_copied().filter(passes));
+        }
+        Ok(listed)
     }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
+use super::commits::{self, CommitRecord};
 use super::effect::{NO_EPOCH, Producer, TopicPartition};
 use super::metadata::Metadata;
 use super::state::State;
@@ -32,6 +33,7 @@ const TAG_LAST_EPOCH: u64 = 1000;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Record {
     Transaction(StrBytes, Option<Box<Metadata>>),
+    Commit(CommitRecord),
     /// A record with an unknown key version.
     Other(i16),
 }
@@ -133,6 +135,9 @@ fn put_tagged(to: &mut BytesMut, metadata: &Metadata) {
 /// The record with this key and value (`None`: a tombstone).
 pub(super) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, CodecError> {
     let version = key.try_get_i16().map_err(|_| CodecError::Cut("key"))?;
+    if version == commits::KEY_VERSION {
+        return CommitRecord::decode(key, value).map(Record::Commit);
+    }
     if version != KEY_VERSION {
         return Ok(Record::Other(version));
     }

@@ -58,6 +58,7 @@ pub struct TransactionShard {
     /// Decided transactions with a failed marker or completion record, ordered by retry time.
     pub(super) retries: BTreeSet<(MonotonicMs, StrBytes)>,
     pub(super) hold: Option<super::hold::Hold>,
+    pub(super) commits: super::commits::Commits,
     pub(super) appends: Appends,
     /// Unused producer ids.
     pub(super) producer_ids: Vec<ProducerId>,
@@ -86,6 +87,7 @@ impl TransactionShard {
             ongoing: BTreeSet::new(),
             retries: BTreeSet::new(),
             hold: None,
+            commits: Default::default(),
             appends: Appends::default(),
             producer_ids: Vec::new(),
             abort_at: None,
@@ -203,6 +205,7 @@ impl TransactionShard {
     /// Replaces the durable metadata of an id.
     pub(super) fn set_current(&mut self, id: &StrBytes, next: Metadata) {
         let Some(transaction) = self.transactions.get_mut(id) else { return };
+        self.commits.follow(id, &next);
         transaction.current = next;
         transaction.weigh(&self.memory);
 

@@ -1,5 +1,6 @@
 //! A core's part in a cut of this cluster. `thalweg_service::cut` leads the steps, and judges the answers.
 
+mod commits;
 mod history;
 
 use std::rc::Rc;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
 use thalweg_coordinator::transaction::{STATE_TOPIC, TopicPartition, TransactionShard};
 use thalweg_coordinator::{Now, partition_for};
-use thalweg_messages::link::{Bounds, CutStep, End, Quorum, Stage, Survey};
+use thalweg_messages::link::{Bounds, CommitQuery, CutStep, End, Quorum, Stage, Survey};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::{NodeId, StrBytes};
@@ -43,7 +44,10 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
     let mut survey = Survey { topics_versions: vec![image.topics_version], ..Survey::default() };
     let here = |topic: &str| replicas_of(host, &image, topic);
     match step {
-        CutStep::HoldLeniently { id } => hold(host, &image, *id, &mut survey).await,
+        CutStep::HoldLeniently { id, commits } => hold(host, &image, *id, commits.as_ref(), &mut survey).await,
+        CutStep::StoreCommits { withdrawn_topics, commits } => {
+            commits::store(host, &image, withdrawn_topics, commits, &mut survey).await;
+        }
         CutStep::Read { topics, groups } => {
             if let Some(Ok(selection)) = groups.as_deref().map(Selection::parse) {
                 let is_topic = |name: &str| topics.binary_search_by(|it| it.as_str().cmp(name)).is_ok();
@@ -105,13 +109,19 @@ pub fn coordinator_of<'a>(image: &'a ClusterImage, group: &str) -> Option<&'a Pa
     partitions.get(partition_for(group, partitions.len() as u32).0 as usize)
 }
 
-async fn hold(host: &impl CutHost, image: &ClusterImage, id: u64, survey: &mut Survey) {
+async fn hold(host: &impl CutHost, image: &ClusterImage, id: u64, query: Option<&CommitQuery>, survey: &mut Survey) {
     let until = coordinator_time(host).monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
     let replicas = replicas_of(host, image, STATE_TOPIC);
     let mut shards: Vec<_> = replicas.iter().filter_map(|group| host.transactions(*group)).collect();
     shards.retain(|hosted| hosted.shard.borrow_mut().hold(id, until));
     for hosted in &shards {
         host.note_deadline(hosted.as_ref());
+        if let Some(query) = query {
+            let group = hosted.group.0;
+            let after = query.after.iter().find(|(known, _)| *known == group).map(|(_, cursor)| *cursor);
+            let report = hosted.shard.borrow().report_commits(group, after, query.is_whole, coordinator_time(host));
+            survey.commits.add(report);
+        }
         for (producer, partitions) in hosted.shard.borrow().deciding() {
             let groups = groups_of(image, partitions.iter());
             survey.producers.extend(groups.iter().map(|group| (producer.0, *group)));

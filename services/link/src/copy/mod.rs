@@ -2,6 +2,7 @@
 //! when its job changes.
 
 mod backlog;
+mod copied;
 mod cursor;
 mod follow;
 mod gaps;

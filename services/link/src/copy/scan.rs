@@ -43,6 +43,15 @@ impl Scan {
         }
     }
 
+    /// After the last batch: if nothing is removed, the transactions that are open at the log's end are still aborted.
+    pub(crate) fn end_at(&mut self, end: KafkaOffset) {
+        self.cut.get_or_insert_with(|| (end, self.open.clone()));
+    }
+
+    pub(crate) fn open_at_cut(&self) -> impl Iterator<Item = ProducerId> {
+        self.cut.iter().flat_map(|(_, open)| open.keys().copied())
+    }
+
     /// After the last batch: the state of a batch's records, if consumers lose them by the cut.
     pub(crate) fn loss(&self, header: &BatchHeader) -> Option<&'static str> {
         let (offset, open_at_cut) = self.cut.as_ref().filter(|_| !header.attributes.is_control())?;

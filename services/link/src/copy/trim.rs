@@ -12,6 +12,7 @@ use thalweg_service::cluster::Placing;
 use thalweg_service::cut::{Terms, survey};
 
 use super::Replica;
+use super::copied::{self, Copied, OFFSET_HEADER, PARTITION_HEADER, PRODUCER_HEADER};
 use super::scan::Scan;
 use crate::{Error, Result, Site};
 
@@ -30,15 +31,17 @@ pub(super) struct Goal {
 pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal: Goal) -> Result<()> {
     let Goal { end, starts_over } = goal;
     let position = replica.look(site, Order::Rest(stage)).await?;
-    if position.end.offset <= if starts_over { 0 } else { end.offset } {
+    let is_returning = stage == Stage::Returning;
+    // A failover aborts the open transactions, whose records go aside too.
+    let aborts = !is_returning && position.end.stable < position.end.offset;
+    if position.end.offset <= if starts_over { 0 } else { end.offset } && !aborts {
         return Ok(());
     }
-    let is_returning = stage == Stage::Returning;
     let compacted_end = match position.compacted_end.filter(|_| is_returning) {
         Some(own) => Some(own.max(compacted_end(site, replica, position.end.offset).await?)),
         None => None,
     };
-    let offsets = (end.stable.max(position.log_start), position.end.offset);
+    let offsets = (end.stable.min(position.end.stable).max(position.log_start), position.end.offset);
     let mut scan = Scan::new(KafkaOffset(end.offset), !is_returning);
     let mut reader = Reader::new(offsets);
     while let Some(read) = reader.next(site, replica).await? {
@@ -48,20 +51,16 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
         Some(cut) => cut,
         // Only deleted records follow the end.
         None if is_returning => (KafkaOffset(end.offset), Default::default()),
+        None if aborts => {
+            // This may follow a rewind, which has set the same transactions aside.
+            let copied = copied::read(site, &replica.topic, replica.index).await?;
+            scan.end_at(KafkaOffset(position.end.offset));
+            return set_aside_lost(site, replica, offsets, &scan, &copied).await;
+        }
         None => return Ok(()),
     };
-    let mut reader = Reader::new(offsets);
-    while let Some(read) = reader.next(site, replica).await? {
-        let mut from = Some(KafkaOffset::ZERO);
-        while let Some(offset) = from {
-            let copies = copies(&read, &scan, replica.index, offset);
-            let Copies { batches, rest_from } = copies.map_err(|error| Error::Unavailable(error.to_string()))?;
-            for copy in batches {
-                site.append(&set_aside_topic(site, &replica.topic).await?, copy).await?;
-            }
-            from = rest_from;
-        }
-    }
+    set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await?;
+
     let mut rewind = Rewind { offset, may_be_compacted: compacted_end.is_some(), open: open.into_iter().collect() };
     let is_replaced = compacted_end > Some(rewind.stable_offset().0);
     if is_returning && (starts_over || is_replaced || position.log_start > offset.0) {
@@ -75,6 +74,28 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     tracing::warn!(topic, partition, from = position.end.offset, to = %rewind.offset, "a link rewinds a partition");
     replica.order(site, Order::Rewind { stage, end: position.end.offset, rewind }).await?;
     Err(Error::Moved)
+}
+
+async fn set_aside_lost(
+    site: &impl Site,
+    replica: &Replica,
+    offsets: (i64, i64),
+    scan: &Scan,
+    copied: &Copied,
+) -> Result<()> {
+    let mut reader = Reader::new(offsets);
+    while let Some(read) = reader.next(site, replica).await? {
+        let mut from = Some(KafkaOffset::ZERO);
+        while let Some(offset) = from {
+            let copies = copies(&read, scan, copied, replica.index, offset);
+            let Copies { batches, rest_from } = copies.map_err(|error| Error::Unavailable(error.to_string()))?;
+            for copy in batches {
+                site.append(&set_aside_topic(site, &replica.topic).await?, copy).await?;
+            }
+            from = rest_from;
+        }
+    }
+    Ok(())
 }
 
 /// The furthest compaction among a majority of the replicas, which seal their segments at different offsets.
@@ -122,13 +143,14 @@ struct Copies {
 }
 
 /// The lost records among these from an offset on, each with headers that say where it was.
-fn copies(read: &[Bytes], scan: &Scan, partition: i32, from: KafkaOffset) -> Result<Copies, RecordError> {
+fn copies(read: &[Bytes], scan: &Scan, copied: &Copied, partition: i32, from: KafkaOffset) -> Result<Copies, RecordError> {
     let (mut built, mut builder, partition) = (Vec::new(), BatchBuilder::new(), partition.to_string());
     let unread = each_batch(read).filter(|batch| batch.header.next_offset() > from);
     for (batch, state) in unread.filter_map(|batch| Some((batch, scan.loss(&batch.header)?))) {
+        let producer = batch.header.attributes.is_transactional().then(|| batch.header.producer_id.0.to_string());
         for record in batch.records(DECOMPRESSED_SIZE_MAX_BYTES)? {
             let record = record?;
-            if record.offset < from {
+            if record.offset < from || copied.contains(&(batch.header.producer_id, record.offset)) {
                 continue;
             }
             if built.len() == COPIES_AT_ONCE_MAX {
@@ -136,7 +158,8 @@ fn copies(read: &[Bytes], scan: &Scan, partition: i32, from: KafkaOffset) -> Res
             }
 
             let offset = record.offset.to_string();
-            let own = [("thalweg.partition", &*partition), ("thalweg.offset", &offset), ("thalweg.state", state)];
+            let own = [(PARTITION_HEADER, &*partition), (OFFSET_HEADER, &offset), ("thalweg.state", state)];
+            let own = producer.as_deref().map(|producer| (PRODUCER_HEADER, producer)).into_iter().chain(own);
             let headers = record.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref()));
             let headers: Vec<_> = headers.chain(own.map(|(name, it)| (name.as_bytes(), Some(it.as_bytes())))).collect();
             builder.push(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers)?;

@@ -6,10 +6,12 @@
 //! | `discover` | follows topics, partitions, settings and generations |
 //! | `cuts` | takes the source's cuts, and stores those that have arrived |
 //! | `positions` | follows the groups' positions |
+//! | `commits` | follows the transactional producers' last commits |
 //! | `entries` | follows rules, quotas and the groups' settings |
 //! | `fence` | fences the old site after a failover |
 //! | `watch` | looks for writers at the source of promoted topics |
 
+pub(crate) mod commits;
 pub(crate) mod cuts;
 mod discover;
 pub(crate) mod entries;
@@ -33,6 +35,7 @@ use thalweg_messages::link::{Roles, Stage};
 use thalweg_model::metadata::Link;
 use tokio::sync::Mutex;
 
+use self::commits::Commits;
 use self::cuts::Cuts;
 use self::entries::Baseline;
 use self::pace::Pace;
@@ -52,6 +55,7 @@ struct Lead<S: Site> {
     /// Locked from a look at the mirrors until the commits that follow from it, so a late round cannot overwrite the
     /// positions of a switch. The source is never asked meanwhile.
     standby: Mutex<Standby>,
+    commits: Commits<S::Source>,
     /// `None` until it is loaded.
     baseline: Mutex<Option<Baseline>>,
     /// The source's, from the last discovery.
@@ -83,6 +87,7 @@ pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
         began: run.site.now(),
         pace: RefCell::new(Pace::new(run.link.spec.bandwidth, run.site.now())),
         standby: Mutex::default(),
+        commits: Commits::new(run.link.has_cuts),
         baseline: Mutex::default(),
         roles: RefCell::default(),
         discovered_at: Cell::default(),
@@ -94,6 +99,7 @@ pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
         discover::run(lead).boxed_local(),
         cuts::run(lead).boxed_local(),
         positions::run(lead).boxed_local(),
+        commits::run(lead).boxed_local(),
         entries::run(lead).boxed_local(),
         fence::run(lead).boxed_local(),
         watch::run(lead).boxed_local(),

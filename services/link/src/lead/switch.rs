@@ -5,7 +5,7 @@ use thalweg_model::metadata::LinkChange;
 use thalweg_service::tasks::unless;
 
 use super::inspect::inspect;
-use super::{Lead, cuts, entries, positions};
+use super::{Lead, commits, cuts, entries, positions};
 use crate::life::{Action, Event, Life};
 use crate::limits::{DRAIN_INTERVAL, OFFSETS_INTERVAL, SWITCH_INTERVAL};
 use crate::status::View;
@@ -70,6 +70,7 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
     Ok(match action {
         Action::Submit(changes) => {
             for change in &changes {
+                commits::prepare(lead, view, change).await?;
                 if let LinkChange::Advance { topics, to, .. } = change {
                     tracing::info!(link = run.name(), topics = topics.len(), stage = ?to, "mirrors enter another stage");
                 }
@@ -83,8 +84,9 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
             if let Err(error) = cuts::store_last_ties(lead, view).await {
                 tracing::info!(link = run.name(), %error, "the ties of a promotion's last commits stay unknown");
             }
+            let unfinished_commits = commits::carry_last(lead, view).await;
             let unfinished_entries = entries::follow(lead).await;
-            Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries))
+            Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries).or(unfinished_commits))
         }
         Action::AbortTransactions { topics, given_up } => {
             Event::Aborted(run.site.abort_transactions(&topics, &given_up).await?)

@@ -14,6 +14,7 @@ use thalweg_service::cut::{Cover, Covers};
 
 use super::losses::groups::{self, Rewinds};
 use super::losses::retention::{self, Described};
+use super::losses::transactions::{self, OpenTransactions};
 use super::losses::{Findings, cuts};
 use super::old_site::Fencing;
 use super::preview::Preview;
@@ -85,6 +86,7 @@ pub(super) async fn fail_over(
     let mut covered = Vec::new();
     let mut too_old = None;
     let mut preview = Preview::new(site);
+    let mut open = OpenTransactions::new();
     for seen in selected {
         let mut topic =
             SwitchedTopic { name: seen.status.name.clone(), cut: seen.status.cut.clone(), ..SwitchedTopic::default() };
@@ -92,6 +94,9 @@ pub(super) async fn fail_over(
         if is_undecided(seen) {
             topic.cut = link.has_cuts.then(|| cut_of(seen, cover, site.date_ms()));
             too_old = too_old.or_else(|| check_age(seen, topic.cut.as_ref(), max_age_ms?));
+            for producer in preview.open_transactions(seen, cover).await {
+                open.entry(producer).or_default().insert(topic.name.clone());
+            }
             if request.is_dry {
                 (topic.offsets_after_cut, topic.set_aside) = preview.of(seen, cover).await;
             }
@@ -109,6 +114,7 @@ pub(super) async fn fail_over(
         }
         plan.topics.push(topic);
     }
+    plan.notes.extend(transactions::notes(site, view, &open).await);
 
     findings.others.extend(skipping_groups(site, &covered).await);
     if let Some((selection, cut)) = selection.as_ref().zip(cut)

@@ -1,4 +1,4 @@
-//! Counts the records that a failover would set aside.
+//! Counts the records that a failover would set aside, and finds the transactions that it would abort.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::topic_name;
-use thalweg_messages::link::{CutKind, End};
-use thalweg_protocol::KafkaOffset;
+use thalweg_messages::link::CutKind;
+use thalweg_protocol::{KafkaOffset, ProducerId};
 use thalweg_protocol::records::{BatchView, batches};
 use thalweg_service::cut::Cover;
+use thalweg_service::tasks::unless;
 
 use crate::copy::Scan;
 use crate::limits::FETCH_BYTES;
@@ -18,10 +19,13 @@ use crate::{Lane as _, Site, SourceCluster, Wanted};
 
 /// Later topics have only their number of offsets.
 const READING_TIME_MAX: Duration = Duration::from_secs(20);
+const LISTING_TIME_MAX: Duration = Duration::from_secs(3);
 
 pub(super) struct Preview<'a, S: Site> {
     site: &'a S,
     deadline: Instant,
+    /// What is left of [`LISTING_TIME_MAX`].
+    listing_time: Duration,
     /// By node.
     lanes: BTreeMap<i32, <S::Source as SourceCluster>::Lane>,
 }
@@ -33,47 +37,91 @@ struct Place {
     leader: i32,
 }
 
+/// The part of a partition that a failover reads.
+struct Tail {
+    place: Place,
+    /// The partition's end, if it has no exact cut.
+    cut_offset: i64,
+    /// From the first transaction that is open at the cut.
+    offsets: Range<i64>,
+}
+
+impl Tail {
+    /// `None` for a partition without a leader.
+    fn of(seen: &Seen<'_>, cover: Option<Cover<'_>>, index: usize) -> Option<Self> {
+        let status = seen.status.partitions.get(index)?;
+        let leader = seen.topic.partitions.get(index)?.leadership.leader().node?;
+        let end = status.end?;
+        let exact = cover.filter(|cover| cover.kind == CutKind::Exact);
+        let cut = exact.map_or(end, |cover| cover.bounds(index).end);
+
+        let topic = FetchedTopic { name: topic_name(&seen.topic.name), id: seen.topic.id };
+        Some(Self {
+            place: Place { topic, partition: status.partition, leader: leader.0 },
+            cut_offset: cut.offset.min(end.offset),
+            offsets: cut.stable.min(end.stable).max(status.log_start)..end.offset,
+        })
+    }
+}
+
 impl<'a, S: Site> Preview<'a, S> {
     pub(super) fn new(site: &'a S) -> Self {
-        Self { site, deadline: site.now() + READING_TIME_MAX, lanes: BTreeMap::new() }
+        Self { site, deadline: site.now() + READING_TIME_MAX, listing_time: LISTING_TIME_MAX, lanes: BTreeMap::new() }
     }
 
     /// The offsets after the cut, and the records that consumers would lose.
     pub(super) async fn of(&mut self, seen: &Seen<'_>, cover: Option<Cover<'_>>) -> (i64, Option<u64>) {
-        let Some(cover) = cover.filter(|cover| cover.kind == CutKind::Exact) else { return (0, Some(0)) };
         let mut offsets = 0;
         let mut records = Some(0);
-
-        for (index, (status, info)) in seen.status.partitions.iter().zip(&seen.topic.partitions).enumerate() {
-            let cut = cover.bounds(index).end;
-            let Some((end, leader)) = status.end.zip(info.leadership.leader().node) else {
+        for index in 0..seen.status.partitions.len() {
+            let Some(tail) = Tail::of(seen, cover, index) else {
                 records = None;
                 continue;
             };
-            if end.offset <= cut.offset {
-                continue;
-            }
-
-            offsets += end.offset - cut.offset;
-            let topic = FetchedTopic { name: topic_name(&seen.topic.name), id: seen.topic.id };
-            let place = Place { topic, partition: status.partition, leader: leader.0 };
-            let lost = self.count(&place, cut, cut.stable.max(status.log_start)..end.offset).await;
+            offsets += tail.offsets.end - tail.cut_offset;
+            let lost = self.count(&tail).await;
             records = records.zip(lost).map(|(before, lost)| before + lost);
         }
         (offsets, records)
     }
 
-    async fn count(&mut self, place: &Place, cut: End, offsets: Range<i64>) -> Option<u64> {
-        let mut scan = Scan::new(KafkaOffset(cut.offset), true);
-        self.read(place, offsets.clone(), &mut |batch| scan.add(batch)).await?;
+    /// The producers whose transactions are open where the failover ends a partition. A failover waits only briefly
+    /// for this list, so it may be incomplete.
+    pub(super) async fn open_transactions(&mut self, seen: &Seen<'_>, cover: Option<Cover<'_>>) -> Vec<ProducerId> {
+        let mut producers = Vec::new();
+        for tail in (0..seen.status.partitions.len()).filter_map(|index| Tail::of(seen, cover, index)) {
+            if self.listing_time.is_zero() {
+                break;
+            }
+            let site = self.site;
+            let began = site.now();
+            let scan = unless(site.sleep(self.listing_time), self.scan(&tail)).await.flatten();
+            if scan.is_none() {
+                // An interrupted fetch leaves its session in an unknown state.
+                self.lanes.remove(&tail.place.leader);
+            }
+            self.listing_time = self.listing_time.saturating_sub(site.now() - began);
+
+            producers.extend(scan.iter().flat_map(Scan::open_at_cut));
+        }
+        producers
+    }
+
+    async fn scan(&mut self, tail: &Tail) -> Option<Scan> {
+        let mut scan = Scan::new(KafkaOffset(tail.cut_offset), true);
+        self.read(&tail.place, tail.offsets.clone(), &mut |batch| scan.add(batch)).await?;
+        scan.end_at(KafkaOffset(tail.offsets.end));
+        Some(scan)
+    }
+
+    async fn count(&mut self, tail: &Tail) -> Option<u64> {
+        let scan = self.scan(tail).await?;
 
         let mut lost = 0;
-        if scan.cut.is_some() {
-            let mut add = |batch: &BatchView<'_>| {
-                lost += scan.loss(&batch.header).map_or(0, |_| u64::from(batch.header.records_count.unsigned_abs()));
-            };
-            self.read(place, offsets, &mut add).await?;
-        }
+        let mut add = |batch: &BatchView<'_>| {
+            lost += scan.loss(&batch.header).map_or(0, |_| u64::from(batch.header.records_count.unsigned_abs()));
+        };
+        self.read(&tail.place, tail.offsets.clone(), &mut add).await?;
         Some(lost)
     }
 

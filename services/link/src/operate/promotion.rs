@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use thalweg_messages::link::{LeftBehind, LinkState, PartitionStatus, Stage, SwitchPlan, SwitchedTopic};
 use thalweg_messages::loss::{Loss, LossKind};
 
-use super::losses::{Findings, groups, of_topic, retention, rules};
+use super::losses::{Findings, groups, of_topic, retention, rules, transactions};
 use super::{Move, Refusal, Switching, find};
 use crate::lead::inspect::inspect;
 use crate::lead::missing::{Listing, Missing};
@@ -46,6 +46,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
             findings.others.extend(retention::of_mirror(site, seen, &described).await);
         }
         findings.others.extend(groups::unreadable(&source, link, &names).await);
+        findings.others.extend(transactions::lasting(site, &source, view, &moving, &inspection).await?);
         findings.others.extend(rules::unenforced(site, &source, link).await);
     }
 

@@ -9,6 +9,7 @@
 //! | `carry` | makes the file's content, with troubled and tied partitions from the previous cut. Sans-IO. |
 
 mod carry;
+mod commits;
 mod draft;
 mod mirrors;
 mod moment;
@@ -129,6 +130,7 @@ impl<S: Site> Round<'_, S> {
         let surroundings = Some(self.surroundings().await);
 
         let draft = self.best_draft().await?;
+        let commits = commits::of_whole_topics(&draft);
         let point = if draft.troubles.is_empty() {
             carry::assemble(draft, None, RecentTies::default())
         } else if PlantedBug::AllOrNothingCuts.is_planted() {
@@ -138,7 +140,7 @@ impl<S: Site> Round<'_, S> {
             let recent = moment::read_ties(site, &draft, previous).await;
             carry::assemble(draft, previous, recent)
         };
-        Ok(Point { cluster: site.cluster_id(), lineage, surroundings, ..point })
+        Ok(Point { cluster: site.cluster_id(), lineage, surroundings, commits, ..point })
     }
 
     /// Share groups are read before the ends, like other groups.

@@ -3,6 +3,7 @@
 //! `operator` one with three clusters.
 //! The links' and the store's own code runs on every process.
 
+mod commits;
 mod contents;
 mod cuts;
 mod entries;
@@ -330,7 +331,8 @@ impl Sites {
         // A coordinator that is down does not delay the failover.
         let link = self.runs[WEST].model.image().links.get(LINK).unwrap().id;
         self.until("a group does not get the cut's offsets", |sites| !sites.wire.owes_offsets(link))?;
-        self.check_cut(WEST, TOPICS[0], TOPICS.map(|topic| self.records(WEST, topic)))
+        self.check_cut(WEST, TOPICS[0], TOPICS.map(|topic| self.records(WEST, topic)))?;
+        self.check_repeated_commits(EAST, WEST)
     }
 
     /// A storm may cancel the promotion. It is then given again.
@@ -378,6 +380,7 @@ impl Sites {
                 return Err(format!("the promoted {topic} ends with {east:?}, and its source with {west:?}"));
             }
         }
+        self.check_repeated_commits(WEST, EAST)?;
         self.check_set_aside(&before, deleted_end)
     }
 }

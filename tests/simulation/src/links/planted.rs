@@ -14,6 +14,10 @@ pub(crate) enum LinkFault {
     /// A failover keeps whatever has arrived.
     NoCut,
     NothingSetAside,
+    /// An offer has no commits.
+    NoCommits,
+    /// A commit has the epoch that its coordinator has afterwards, which is that of the next transaction.
+    NextEpochs,
     /// A source does not tell which topics its transactions tie, so one in trouble holds up all.
     NoTies,
     /// The same in the middle of a chain only.
@@ -48,7 +52,7 @@ impl LinkFault {
     /// The situation in which the bug shows under an operator.
     pub(super) const fn opening(self) -> Option<Opening> {
         Some(match self {
-            Self::None | Self::SkippedOffsets => return None,
+            Self::None | Self::NoCommits | Self::NextEpochs | Self::SkippedOffsets => return None,
             Self::NoCut | Self::NoTies | Self::TiedCoordinators | Self::UntiedGroups => Opening::Trouble,
             Self::NoTiesInChain | Self::UntiedChain => Opening::TroubleInChain,
             Self::NoFence => Opening::PlannedSwitch,
@@ -93,6 +97,14 @@ impl LinkFault {
 
     pub(super) fn alter_reply(self, reply: LinkReply) -> LinkReply {
         match (self, reply) {
+            (Self::NoCommits, LinkReply::Offer(mut offer)) => {
+                offer.commits.iter_mut().for_each(|report| report.commits.clear());
+                LinkReply::Offer(offer)
+            }
+            (Self::NextEpochs, LinkReply::Offer(mut offer)) => {
+                offer.commits.iter_mut().flat_map(|report| &mut report.commits).for_each(|commit| commit.epoch += 1);
+                LinkReply::Offer(offer)
+            }
             (Self::NoTies, LinkReply::Offer(mut offer)) => {
                 offer.history = None;
                 LinkReply::Offer(offer)

@@ -330,6 +330,8 @@ fn the_checks_find_planted_bugs_of_links() {
         (LinkFault::SkippedOffsets, "the mirror of"),
         (LinkFault::NoCut, "the cut "),
         (LinkFault::NothingSetAside, "the failback has dropped"),
+        (LinkFault::NoCommits, "a repeated commit fails"),
+        (LinkFault::NextEpochs, "a repeated commit succeeds without its records"),
     ] {
         assert_found(Plot { link_bug, ..Plot::default() }, &[Feature::Link, Feature::Transactions], sign);
     }

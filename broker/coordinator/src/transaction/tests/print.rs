@@ -66,6 +66,7 @@ pub(super) fn batch(batch: &[u8]) -> String {
             match record_codec::decode(&record.key.unwrap(), record.value.as_deref()).unwrap() {
                 Record::Transaction(id, None) => text += &format!("append {id} gone\n"),
                 Record::Transaction(id, Some(metadata)) => text += &format!("append {id} {}\n", known(&metadata)),
+                Record::Commit(record) => text += &format!("append {record:?}\n"),
                 Record::Other(version) => text += &format!("append other {version}\n"),
             }
         }

@@ -248,6 +248,7 @@ impl Walk {
                 let record = record.unwrap();
                 match record_codec::decode(&record.key.unwrap(), record.value.as_deref()).unwrap() {
                     Record::Transaction(id, metadata) => self.check_record(id, metadata.map(|metadata| *metadata)),
+                    Record::Commit(record) => panic!("nothing copies commits here: {record:?}"),
                     Record::Other(version) => panic!("a record of version {version}"),
                 }
             }

@@ -24,7 +24,7 @@ use self::merge::Discovery;
 pub(crate) use self::merge::{Cuts, Hold};
 use self::pending::Pending;
 use self::shares::ShareReader;
-use super::{Lead, Standby, plan, positions};
+use super::{Lead, Standby, commits, plan, positions};
 use crate::digests::KnownGroups;
 use crate::limits::{
     CUT_RETRY, LAST_TIES_PATIENCE, LAST_TIES_RETRIES, OFFSETS_INTERVAL, SETTLE_INTERVAL, SUPERVISION_INTERVAL,
@@ -64,7 +64,7 @@ async fn follow<S: Site>(lead: &Lead<S>, shares: &ShareReader) {
 
 impl Asker {
     async fn round<S: Site>(&mut self, lead: &Lead<S>, shares: &ShareReader) -> Result<()> {
-        let since = loaded(lead, &mut lead.standby.lock().await.cuts).await?.since(lead.site.date_ms());
+        let since = since(lead).await?;
         if !lead.has_mirror(|stage| stage.is_copying() || stage == Stage::Returning) {
             return Ok(());
         }
@@ -110,8 +110,10 @@ impl Asker {
             known_groups: self.groups.digests.clone(),
             since: Some(since),
             cluster: spec.follows.offsets.then(|| lead.site.cluster_id()),
+            commits: commits::query(lead).await?,
         };
         pending.offer = remote::offer(&lead.control, request).await?;
+        commits::note_offer(lead, &mut pending.offer, pending.asked_ms).await?;
         self.offers += 1;
         if self.offers == 1 {
             lead.pace.borrow_mut().forgive(lead.control.received_bytes(), lead.site.now());
@@ -160,6 +162,26 @@ impl Asker {
     }
 }
 
+/// The stored cut, for the next request.
+pub(super) async fn since<S: Site>(lead: &Lead<S>) -> Result<Since> {
+    Ok(loaded(lead, &mut lead.standby.lock().await.cuts).await?.since(lead.site.date_ms()))
+}
+
+/// The cut that a failover may rely on.
+pub(super) async fn stored<S: Site>(lead: &Lead<S>) -> Result<Option<Rc<Cut>>> {
+    if !lead.link.has_cuts {
+        return Ok(None);
+    }
+    Ok(loaded(lead, &mut lead.standby.lock().await.cuts).await?.stored())
+}
+
+/// An expression for the source's topics that the link copies, or has copied.
+pub(super) fn offered_topics<S: Site>(lead: &Lead<S>) -> Result<String> {
+    let image = lead.site.image();
+    let mirrors = image.mirrors(lead.name()).map(|(topic, _)| lead.link.source_name(&topic.name));
+    expression(&plan::expression(&lead.link), mirrors)
+}
+
 /// The link's expression, and the names of the mirrors that it no longer matches.
 fn expression<'a>(of_link: &str, mirrors: impl Iterator<Item = &'a str>) -> Result<String> {
     let selection = Selection::parse(of_link)?;
@@ -196,7 +218,7 @@ pub(super) async fn store_last_ties<S: Site>(lead: &Lead<S>, view: &View) -> Res
     if !lead.link.has_cuts {
         return Ok(());
     }
-    let since = loaded(lead, &mut lead.standby.lock().await.cuts).await?.since(lead.site.date_ms());
+    let since = since(lead).await?;
     let request = OfferRequest {
         topics: expression(&plan::expression(&lead.link), view.mirrors().map(|seen| seen.source_name))?,
         // The ties then name groups, and no offsets travel.

@@ -6,6 +6,7 @@ pub(super) mod live_source;
 pub(super) mod log_start;
 pub(super) mod retention;
 pub(super) mod rules;
+pub(super) mod transactions;
 
 use thalweg_messages::loss::{Consent, Loss, LossKind, Losses};
 

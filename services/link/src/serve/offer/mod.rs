@@ -1,5 +1,6 @@
 //! Takes a cut of this cluster for a link. A topic in trouble is named, and does not prevent the others' bounds.
 
+mod commits;
 mod history;
 mod marks;
 
@@ -9,7 +10,7 @@ use thalweg_messages::link::{
     Bounds, Cut, CutKind, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
 };
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use thalweg_model::metadata::{ClusterImage, Link, is_mirrorable};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Link, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_raft_types::Term;
 use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, partitions};
@@ -61,11 +62,16 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     let is_selected = |name: &str| is_mirrorable(name) && topics.has(name) || name == request.topics;
     let names: Vec<String> = image.topics.keys().filter(|name| is_selected(name)).map(ToString::to_string).collect();
 
+    // Below this level, a node may not know the question.
+    let query = request.commits.clone().filter(|_| image.level >= ClusterLevel::SAFEGUARDS);
     let starts = Rounds::read_starts(site, &image, &names).await;
-    let mut rounds = Rounds::finish(site, &image, starts, &names, request.groups.as_deref(), &is_selected).await?;
+    let mut rounds = Rounds::finish(site, &image, starts, &names, request.groups.as_deref(), &is_selected, query.clone()).await?;
     let mut draft = Draft { image: &image, offer: Offer::default(), groups: GroupOffsets::new(), selection: groups };
     draft.add_topics(&rounds, &names);
     draft.add_groups(&mut rounds);
+    if query.is_some() {
+        draft.add_commits(std::mem::take(&mut rounds.held.rest.commits));
+    }
     if let Some(cluster) = &request.cluster {
         draft.withhold_brought(site, cluster).await;
     }

@@ -8,6 +8,7 @@ use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, ImageRecord, 
 use thalweg_service::cluster::{self, Cluster as _, GroupReset, Placing, TopicReset};
 use uuid::Uuid;
 
+use super::commits::restore_commits;
 use super::outcome::LeftOut;
 use crate::bucket::{File, Kind};
 use crate::lead::Lead;
@@ -60,6 +61,10 @@ impl<S: Site> Lead<S> {
             self.restore_groups(&point, ids, &mut left_out).await?;
             ids.clear();
             self.submit_all(missing.commands).await?;
+
+            let image = site.image();
+            let names = point.topics.iter().map(|topic| topic.name.clone());
+            restore_commits(&**site, &point, &names.filter(|name| is_restored(&image, name, seed)).collect()).await?;
         } else {
             self.submit_all(missing.commands).await?;
             let image = site.image();

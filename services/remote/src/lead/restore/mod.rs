@@ -9,6 +9,7 @@
 //! | `finish` | creates the topics and groups; each partition's leader then takes its list from the seed |
 //! | `outcome` | reports what `finish` had to leave out |
 
+mod commits;
 mod finish;
 mod inherit;
 pub(super) mod inspect;

@@ -99,6 +99,7 @@ impl Wanted {
         for topics in point.groups.values_mut() {
             *topics = topics.remove(saved_name).map(|offsets| (restored_name.clone(), offsets)).into_iter().collect();
         }
+        super::commits::keep_of_topic(&mut point.commits, saved_name, restored_name);
         point.records.clear();
         point.features.clear();
         Some(point)

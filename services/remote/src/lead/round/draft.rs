@@ -82,6 +82,8 @@ pub(super) struct Draft {
     /// The sum of the ends of the mirrors whose links have no cut.
     pub(super) copy_progress: i64,
     pub(super) groups: GroupOffsets,
+    /// Also those in topics that the cut lacks.
+    pub(super) commits: Vec<thalweg_messages::link::Commit>,
     /// The groups that have members.
     pub(super) active_groups: BTreeSet<String>,
     /// As the file has them if nothing is in trouble.

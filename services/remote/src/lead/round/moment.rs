@@ -1,6 +1,6 @@
 //! Reads one moment of the cluster into a draft, and the ties of the commits before it.
 
-use thalweg_messages::link::CutStep;
+use thalweg_messages::link::{CommitQuery, CutStep};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cluster::Cluster;
@@ -27,8 +27,10 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
         }
     }
 
+    let all_commits = CommitQuery { after: Vec::new(), is_whole: true };
     draft.nodes = starts.nodes.clone();
-    let mut rounds = Rounds::finish(cluster, &image, starts, &topics, Some(".*"), &|_| true).await?;
+    let mut rounds = Rounds::finish(cluster, &image, starts, &topics, Some(".*"), &|_| true, Some(all_commits)).await?;
+    draft.commits = std::mem::take(&mut rounds.held.rest.commits.commits);
     judge_partitions(&rounds, &mut draft);
     judge_groups(&mut rounds, &mut draft);
     judge_transactions(rounds, &mut draft);
