@@ -42,7 +42,9 @@ impl LossKind {
         Self::StalePartitions,
         Self::SplitTransactions,
         Self::UnknownSettings,
-        Self::LiveSource, Self::OpenTransactions];
+        Self::LiveSource,
+        Self::OpenTransactions,
+    ];
 
     /// The word by which an operator accepts it.
     pub const fn name(self) -> &'static str {

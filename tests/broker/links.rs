@@ -2,7 +2,9 @@
 
 mod access;
 mod active;
+pub mod commits;
 mod failover;
+mod flink;
 mod follow;
 mod kafka;
 mod losses;

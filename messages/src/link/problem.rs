@@ -44,7 +44,9 @@ impl Problem {
         Self::RewoundGroups,
         Self::Rules,
         Self::HeldGrants,
-        Self::Quotas, Self::Commits];
+        Self::Quotas,
+        Self::Commits,
+    ];
     pub const WAITS: [Self; 3] = [Self::FailoverWaits, Self::FailbackWaits, Self::PromotionWaits];
 
     pub const fn title(self) -> &'static str {

@@ -45,7 +45,8 @@ pub(super) async fn read(site: &impl Site, mirror: &str, partition: i32) -> Resu
     while offset < end {
         let wanted = [Wanted { topic: &topic, partition: 0, offset, leader_epoch: first.leader_epoch }];
         let fetched = lane.fetch(&wanted, LARGE_FETCH_BYTES, Duration::ZERO).await?.pop().ok_or_else(leaderless)?;
-        let next = add(&fetched.records, partition, &mut copied).map_err(|error| Error::Unavailable(error.to_string()))?;
+        let next =
+            add(&fetched.records, partition, &mut copied).map_err(|error| Error::Unavailable(error.to_string()))?;
         offset = next.filter(|next| *next > offset).ok_or_else(leaderless)?;
     }
     Ok(copied)
@@ -69,6 +70,6 @@ fn add(records: &[u8], partition: i32, copied: &mut Copied) -> Result<Option<i64
 
 /// The link's headers follow the record's own.
 fn number(record: &Record, header: &str) -> Option<i64> {
-    let (_, value) = record.headers.iter().rfind(|(name, _)| AsRef::<[u8]>::as_ref(name) == header.as_bytes())?;
+    let (_, value) = record.headers.iter().rfind(|(name, _)| name == header.as_bytes())?;
     std::str::from_utf8(value.as_deref()?).ok()?.parse().ok()
 }

@@ -143,7 +143,13 @@ struct Copies {
 }
 
 /// The lost records among these from an offset on, each with headers that say where it was.
-fn copies(read: &[Bytes], scan: &Scan, copied: &Copied, partition: i32, from: KafkaOffset) -> Result<Copies, RecordError> {
+fn copies(
+    read: &[Bytes],
+    scan: &Scan,
+    copied: &Copied,
+    partition: i32,
+    from: KafkaOffset,
+) -> Result<Copies, RecordError> {
     let (mut built, mut builder, partition) = (Vec::new(), BatchBuilder::new(), partition.to_string());
     let unread = each_batch(read).filter(|batch| batch.header.next_offset() > from);
     for (batch, state) in unread.filter_map(|batch| Some((batch, scan.loss(&batch.header)?))) {

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::topic_name;
 use thalweg_messages::link::CutKind;
-use thalweg_protocol::{KafkaOffset, ProducerId};
 use thalweg_protocol::records::{BatchView, batches};
+use thalweg_protocol::{KafkaOffset, ProducerId};
 use thalweg_service::cut::Cover;
 use thalweg_service::tasks::unless;
 

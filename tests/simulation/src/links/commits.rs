@@ -32,7 +32,8 @@ impl Sites {
         let Some(&(producer, epoch)) = here.last() else { return Ok(()) };
 
         // The next epochs are open, aborted or lost.
-        let mut absent: BTreeSet<Transaction> = (1..=2).map(|later| (producer, ProducerEpoch(epoch.0 + later))).collect();
+        let mut absent: BTreeSet<Transaction> =
+            (1..=2).map(|later| (producer, ProducerEpoch(epoch.0 + later))).collect();
         absent.extend(committed(&self.records(from, TOPICS[1]), &id).into_iter().filter(|other| !here.contains(other)));
 
         // A coordinator that is down delays no switch, and gets its commits afterwards.

@@ -39,9 +39,8 @@ impl CommitTable {
     }
 
     fn change_of(&self, id: &str, producer: ProducerId) -> Option<ChangeNumber> {
-        let is_of_producer = |change: &ChangeNumber| {
-            self.by_change.get(change).is_some_and(|commit| commit.producer == producer.0)
-        };
+        let is_of_producer =
+            |change: &ChangeNumber| self.by_change.get(change).is_some_and(|commit| commit.producer == producer.0);
         self.by_id.get(id)?.iter().copied().find(is_of_producer)
     }
 

@@ -48,7 +48,7 @@ impl Site {
                     let results = marking.partitions.iter().map(|partition| (partition.clone(), Ok(()))).collect();
                     effects.extend(self.shard.marked(&marking, results, now()));
                 }
-                Effect::Reply { response, .. } => reply = Some(response),
+                Effect::Reply { response, .. } => reply = Some(*response),
             }
         }
         reply
@@ -57,20 +57,20 @@ impl Site {
     fn init(&mut self, id: &str) -> Producer {
         self.shard.supply(ProducerId(self.next_producer));
         self.next_producer += 1;
-        let effects = self.shard.init_producer_id(id, 1000, None, ReplyToken(0).narrow(), now());
+        let effects = self.shard.init_producer_id(id, 1000, None, ReplyToken(0).into(), now());
         let Some(Response::Init(producer)) = self.act(effects) else { panic!("no reply") };
         producer.unwrap()
     }
 
     fn write(&mut self, id: &str, producer: Producer, version: TransactionVersion) -> ErrorCode {
         let partitions = [TopicPartition { topic: StrBytes::from_static_str("orders"), index: 0 }];
-        let effects = self.shard.add_partitions(id, producer, &partitions, version, ReplyToken(0).narrow(), now());
+        let effects = self.shard.add_partitions(id, producer, &partitions, version, ReplyToken(0).into(), now());
         let Some(Response::Added(code)) = self.act(effects) else { panic!("no reply") };
         code
     }
 
     fn commit(&mut self, id: &str, producer: Producer, version: TransactionVersion) -> Result<Producer, ErrorCode> {
-        let effects = self.shard.end(id, producer, true, version, ReplyToken(0).narrow(), now());
+        let effects = self.shard.end(id, producer, true, version, ReplyToken(0).into(), now());
         let Some(Response::Ended(answer)) = self.act(effects) else { panic!("no reply") };
         answer
     }

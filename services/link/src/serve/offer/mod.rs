@@ -65,7 +65,8 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     // Below this level, a node may not know the question.
     let query = request.commits.clone().filter(|_| image.level >= ClusterLevel::SAFEGUARDS);
     let starts = Rounds::read_starts(site, &image, &names).await;
-    let mut rounds = Rounds::finish(site, &image, starts, &names, request.groups.as_deref(), &is_selected, query.clone()).await?;
+    let mut rounds =
+        Rounds::finish(site, &image, starts, &names, request.groups.as_deref(), &is_selected, query.clone()).await?;
     let mut draft = Draft { image: &image, offer: Offer::default(), groups: GroupOffsets::new(), selection: groups };
     draft.add_topics(&rounds, &names);
     draft.add_groups(&mut rounds);
