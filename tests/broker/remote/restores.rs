@@ -7,6 +7,7 @@ use thalweg_testkit::{ObjectStore, Server, StoreFault, have, scratch_dir};
 
 use super::*;
 use crate::jvm::{Jars, Jvm};
+use crate::links::commits::{commit_of, is_confirmed};
 use crate::links::site::transact;
 use crate::suite::{self, Expected};
 use crate::toolchain::{JAVA, MAVEN, maven};
@@ -59,6 +60,28 @@ fn three_nodes_lose_all_drives_under_transactions() {
         becomes(left.len() + 1, || site.read("left", 0).len());
         cluster.node(node).restart();
     }
+}
+
+#[test]
+fn only_the_commits_of_a_restored_cut_can_be_repeated() {
+    let dir = scratch_dir();
+    let (mut old_node, old) = one_with(in_dir(dir.path()));
+    old.run("topic create orders");
+    old.run("topic create scratch -c thalweg.backup.enable=false");
+    let transaction = |id, topics: &[&str], commits| {
+        let producer = old.transactional(id);
+        transact(&producer, topics, id, commits).unwrap();
+        commit_of(&old, id)
+    };
+    let saved = transaction("saved", &["orders"], Some(true));
+    let split = transaction("split", &["orders", "scratch"], Some(true));
+    let open = transaction("open", &["orders"], None);
+    await_cut(&old);
+    old_node.kill9();
+
+    let (_node, site) = one_with(in_dir(dir.path()));
+    site.run("cluster restore");
+    assert_eq!([&saved, &split, &open].map(|commit| is_confirmed(&site, commit)), [true, false, false]);
 }
 
 fn table(site: &Site) -> BTreeMap<String, String> {

@@ -173,7 +173,7 @@ impl TransactionShard {
     /// Stores another cluster's commits, whose records are in this one, and takes those off the list that it has.
     /// Returns as [`Self::withdraw_commits`] does. The list has one commit for each producer at most.
     pub fn copy_commits(&mut self, commits: &mut Vec<Commit>, now: Now) -> Option<Vec<Effect>> {
-        if self.commits.writes == 0 {
+        if self.check_serving().is_ok() && self.commits.writes == 0 {
             commits.retain(|commit| self.commits.is_news(commit));
         }
         self.write_commits(commits.clone(), now)

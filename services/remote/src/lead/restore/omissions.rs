@@ -18,7 +18,7 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
         remarks.push("the transactions that were open at the cut are aborted".to_owned());
     }
     if is_cluster {
-        let never_saved = "transactional ids, producers' sequences, delegation tokens, links, the audit log and the nodes' own settings";
+        let never_saved = "transactional ids apart from their last commits, producers' sequences, delegation tokens, links, the audit log and the nodes' own settings";
         remarks.push(format!("left out: {never_saved}"));
     }
 
