@@ -1,12 +1,16 @@
-//! The messages by which an HTTP proxy reaches a consumer instance on another node (ADR 0069).
+//! The messages by which an HTTP proxy reaches a consumer instance on another node (ADR 0069), and the condition
+//! of its commits.
 
 use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// The member id of an OffsetCommit that only keeps offsets from expiring. The coordinator leaves out each partition
-/// whose stored offset differs.
-pub const RENEWING_MEMBER: &str = "thalweg-renewal";
+/// The tag of a partition's condition in OffsetCommit: the stored offset (int64) that it may replace. The coordinator
+/// leaves out a partition that has another one, and reports no error for it.
+pub const EXPECTED_OFFSET_TAG: i32 = 10_000;
+
+/// The expected offset of a partition without a commit.
+pub const NO_OFFSET: i64 = -1;
 
 /// Each user has names of its own.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]

@@ -24,6 +24,11 @@ pub use shard::{Effects, Shard};
 use thalweg_protocol::error::ErrorCode;
 pub use time::{CLOCK_TOLERANCE_MS, MonotonicMs, Now};
 
+/// The pause between two slices of a shard's pass for a fork.
+const FORK_SLICE_PAUSE_MS: i64 = 1;
+/// The pause after a pass in which a write has failed.
+const FORK_RETRY_MS: i64 = 500;
+
 /// Maps a failed append to the error for the client, as Kafka's coordinators do.
 fn append_error(error: ErrorCode) -> ErrorCode {
     match error {

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use thalweg_model::metadata::{self, ClusterImage, ClusterLevel, ForkStep};
+
 /// A command: a word, and `name=value` pairs.
 pub(super) struct Command {
     pub(super) name: String,
@@ -88,4 +90,31 @@ pub(super) fn run_all(folder: &Path, count_min: usize, run: impl Fn(&str) -> Str
 pub(super) fn set_clock(now: &mut crate::Now, command: &Command) {
     now.date.0 += command.number("step", 0_i64);
     now.is_agreed = command.text("agreed", "yes") == "yes";
+}
+
+/// Recovers the topic's first partition, whose log then ends at `offset`. Its first fork has the epoch 10 000.
+pub(super) fn fork(image: &mut ClusterImage, topic: &str, offset: i64) {
+    let directory_id = uuid::Uuid::nil();
+    let register =
+        metadata::Command::RegisterBroker { node_id: 1, endpoints: Vec::new(), rack: None, rpc: None, directory_id };
+    image.level = ClusterLevel::SAFEGUARDS;
+    image.apply(register).unwrap();
+
+    let id = image.topic(topic).unwrap().id;
+    let info = |image: &ClusterImage| image.topic(topic).unwrap().partitions.first().unwrap().clone();
+    let assigned = info(image).assigned;
+    let recover = metadata::Command::RecoverPartition {
+        id,
+        partition: 0,
+        node_id: 1,
+        directory_id,
+        assigned,
+        term: 1,
+        from_store: false,
+    };
+    image.apply(recover).unwrap();
+
+    let step = ForkStep::Recovery { id, partition: 0, incarnation: info(image).recovery.incarnation.0, offset };
+    image.apply(metadata::Command::Fork { step, known_epoch: 0, date_ms: 0 }).unwrap();
+    assert_eq!(info(image).forks.last().map(|fork| fork.offset.0), Some(offset));
 }

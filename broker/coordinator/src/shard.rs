@@ -1,5 +1,8 @@
 //! The interface between a coordinator's state machine and its driver.
 
+use std::sync::Arc;
+
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
 
@@ -37,6 +40,14 @@ pub trait Shard: Sized + 'static {
     /// old state of a shard that has a successor. Only a response that is harmless then may be exempt.
     fn needs_proof(_: &Self::Response) -> bool {
         true
+    }
+
+    /// Shows the shard an image that may have new forks. It follows them from its next [`Self::tick`] on.
+    fn notice_forks(&mut self, _: &Arc<ClusterImage>) {}
+
+    /// Whether the shard refuses requests for a short time, while it follows forks. The driver may hold them back.
+    fn is_catching_up(&self) -> bool {
+        false
     }
 
     /// The time of the next [`Self::tick`].

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::relay::EXPECTED_OFFSET_TAG;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse};
@@ -20,23 +21,28 @@ pub struct Commit {
     pub partition: i32,
     pub position: Position,
     pub metadata: String,
+    /// Thalweg stores the commit only in place of this offset, or of none if it is -1.
+    pub replaces: Option<i64>,
 }
 
 impl Commit {
     pub fn new(topic: &str, partition: i32, position: Position) -> Self {
-        Self { topic: topic.to_owned(), partition, position, metadata: String::new() }
+        Self { topic: topic.to_owned(), partition, position, metadata: String::new(), replaces: None }
     }
 }
 
 /// Without the group and the member.
 pub(super) fn commit_request(commits: &[Commit]) -> OffsetCommitRequest {
     let mut by_topic = BTreeMap::<&str, Vec<_>>::new();
-    for Commit { topic, partition, position, metadata } in commits {
-        let entry = OffsetCommitRequestPartition::default()
+    for Commit { topic, partition, position, metadata, replaces } in commits {
+        let mut entry = OffsetCommitRequestPartition::default()
             .with_partition_index(*partition)
             .with_committed_offset(position.offset)
             .with_committed_leader_epoch(position.epoch.unwrap_or(-1))
             .with_committed_metadata(Some(text(metadata)));
+        if let Some(offset) = replaces {
+            entry.unknown_tagged_fields.insert(EXPECTED_OFFSET_TAG, offset.to_be_bytes().to_vec().into());
+        }
         by_topic.entry(topic).or_default().push(entry);
     }
     let topics = by_topic.into_iter().map(|(name, partitions)| {
@@ -77,6 +83,7 @@ pub(super) fn fetched(response: &OffsetFetchResponse) -> Vec<Commit> {
             partition: found.partition_index,
             position: Position { offset: found.committed_offset, epoch: known(found.committed_leader_epoch) },
             metadata: found.metadata.as_deref().unwrap_or_default().to_owned(),
+            replaces: None,
         }));
     }
     commits

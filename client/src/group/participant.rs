@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use thalweg_messages::relay::RENEWING_MEMBER;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
 use thalweg_protocol::messages::{DescribeGroupsRequest, GroupId, HeartbeatRequest, LeaveGroupRequest};
 use thalweg_protocol::{ErrorCode, Request, StrBytes};
@@ -130,9 +129,10 @@ impl Participant {
         self.check(commits::commit_error(&self.call(&request).await?))
     }
 
-    /// Keeps stored offsets from expiring, from outside the group. Thalweg leaves out those that have changed meanwhile.
+    /// Keeps stored offsets from expiring. Thalweg leaves out those that have changed meanwhile.
     pub async fn renew(&self, stored: &[Commit]) -> Result<()> {
-        Self { member: text(RENEWING_MEMBER), generation: NO_GENERATION, ..self.clone() }.commit(stored).await
+        let renewal = |commit: &Commit| Commit { replaces: Some(commit.position.offset), ..commit.clone() };
+        self.commit(&stored.iter().map(renewal).collect::<Vec<_>>()).await
     }
 
     /// A partition without a commit is left out. One with a transaction's pending commit gives a retriable error.

@@ -1,5 +1,6 @@
 //! The choice of a restore's cut, what a restore brings back, and jobs beside each other.
 
+use rdkafka::Message as _;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use serde_json::Value;
 use thalweg_testkit::requests::share_member::{self, Ack, Member};
@@ -51,7 +52,7 @@ fn a_deleted_topic_is_told_from_its_successor() {
 }
 
 #[test]
-fn a_group_with_members_gets_its_offsets_unless_it_reads_the_topic() {
+fn running_consumers_continue_at_the_restored_offsets() {
     let dir = scratch_dir();
     let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
     site.run("topic create orders");
@@ -62,7 +63,14 @@ fn a_group_with_members_gets_its_offsets_unless_it_reads_the_topic() {
     site.run("backup create last");
 
     let join = |group, protocol, topics: &[&str]| {
-        let member: BaseConsumer = site.config(&[("group.id", group), ("group.protocol", protocol)]).create().unwrap();
+        let settings = [
+            ("group.id", group),
+            ("group.protocol", protocol),
+            ("auto.offset.reset", "latest"),
+            ("enable.auto.commit", "false"),
+            ("topic.metadata.refresh.interval.ms", "500"),
+        ];
+        let member: BaseConsumer = site.config(&settings).create().unwrap();
         member.subscribe(topics).unwrap();
         becomes(1, || {
             let _ = member.poll(Duration::from_millis(100));
@@ -70,8 +78,8 @@ fn a_group_with_members_gets_its_offsets_unless_it_reads_the_topic() {
         });
         member
     };
-    let _members = [
-        join("audit", "classic", &["orders"]),
+    let [audit, billing, _search] = [
+        join("audit", "classic", &["orders", "awaited"]),
         join("billing", "consumer", &["orders", "awaited"]),
         join("search", "consumer", &["^orders(-.*)?"]),
     ];
@@ -79,18 +87,15 @@ fn a_group_with_members_gets_its_offsets_unless_it_reads_the_topic() {
     site.run("topic restore orders --as again");
     assert_eq!(["audit", "billing"].map(|group| site.committed(group, "again")), [Some(1), Some(2)]);
     assert_eq!(site.committed("search", "again"), Some(3));
-    site.refuses("topic restore orders --as orders-old", "`--accept missing-offsets`");
 
-    let plan = json(&site, "topic restore orders --as awaited --dry-run");
-    assert_eq!(plan["losses"].as_array().unwrap().len(), 1, "{plan}");
-    assert_eq!(plan["losses"][0]["subject"], "group billing");
-    for other_consent in ["", " --accept-loss", " --accept stale-partitions"] {
-        site.refuses(&format!("topic restore orders --as awaited{other_consent}"), "`--accept missing-offsets`");
-    }
-    assert!(!site.run("topic list").contains("awaited"));
-
-    let said = site.run("topic restore orders --as awaited --accept missing-offsets");
-    assert!(said.ends_with("\nbilling,awaited,0,2\n"), "{said}");
+    site.run("topic restore orders --as awaited");
+    let first_offsets = [audit, billing].map(|member| {
+        eventually(|| match member.poll(Duration::from_millis(100)) {
+            Some(Ok(message)) if message.topic() == "awaited" => Ok(message.offset()),
+            other => Err(format!("{other:?}")),
+        })
+    });
+    assert_eq!(first_offsets, [1, 2]);
 }
 
 #[test]

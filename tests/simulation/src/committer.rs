@@ -47,6 +47,10 @@ impl Committer {
                 Ok(Some(response)) => {
                     let Some(found) = fetched_offset(&response) else { return Ok(()) };
                     model.seen.note(Count::OffsetFetches);
+                    // A fork of the topic lowers the offset.
+                    let image = model.image();
+                    let forks = image.topic(TOPIC).into_iter().flat_map(|topic| topic.partitions[0].forks.iter());
+                    let kept = forks.map(|fork| fork.offset.0).fold(kept, i64::min);
                     if found < kept || found > self.sent {
                         return Err(format!(
                             "offset {found} is committed, after {kept} was; {} was the last",

@@ -1,6 +1,6 @@
 //! The coordinators on a simulated host: a shard for each internal partition that it leads.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,6 +22,7 @@ use thalweg_replica::shards::drive::{self, ShardHost};
 use thalweg_replica::shards::{Answer, Coordinators, Hosted};
 
 use super::draw::crowd::CHECK_INTERVAL_MS;
+use super::faults::Fault;
 use super::network::Payload;
 use super::peers::PERIOD_TICKS;
 use super::process::SimCore;
@@ -35,6 +36,8 @@ pub(super) struct Shards {
     pub(super) groups: Coordinators<GroupShard>,
     pub(super) transactions: Coordinators<TransactionShard>,
     pub(super) shares: Coordinators<ShareStateShard>,
+    /// The planted bug of links that matches [`Fault::UnfollowedForks`].
+    pub(super) ignores_forks: Cell<bool>,
     /// Markers that others were asked to write.
     asked: RefCell<BTreeMap<u64, Asked>>,
     /// Markings of an earlier coordinator. Each waits until the image is current, which a feature of its own name
@@ -206,6 +209,7 @@ impl SimCore {
             self.host(|shards| &shards.shares, group, || ShareStateShard::new(share_config()));
         }
         self.order_inherited();
+        self.show_forks();
         self.shards.groups.all().iter().for_each(|hosted| drive::tick(self, hosted));
         self.shards.shares.all().iter().for_each(|hosted| drive::tick(self, hosted));
         for hosted in self.shards.transactions.all() {
@@ -221,6 +225,14 @@ impl SimCore {
             self.shards.asked.borrow().iter().filter(|(_, asked)| asked.until < now).map(|(id, _)| *id).collect();
         for id in late {
             self.note_marked(MarkerFate { id, result: Err(ErrorCode::NotLeaderOrFollower) });
+        }
+    }
+
+    pub(super) fn show_forks(&self) {
+        if self.birth.fault != Fault::UnfollowedForks && !self.shards.ignores_forks.get() {
+            let image = self.metadata();
+            self.shards.groups.all().iter().for_each(|hosted| drive::show_forks(self, hosted, &image));
+            self.shards.shares.all().iter().for_each(|hosted| drive::show_forks(self, hosted, &image));
         }
     }
 

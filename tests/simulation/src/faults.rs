@@ -79,10 +79,12 @@ pub(super) enum Fault {
     UnstagedOwners,
     /// A cached batch is acknowledged when a majority has received it.
     MajorityReceipts,
+    /// Group and share coordinators do not learn of forks.
+    UnfollowedForks,
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 43] = [
+const ALL: [Fault; 44] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -119,6 +121,7 @@ const ALL: [Fault; 43] = [
     Fault::MissingSnapshots,
     Fault::UnstagedOwners,
     Fault::MajorityReceipts,
+    Fault::UnfollowedForks,
     Fault::Storage(PlantedBug::ConfirmedReferences),
     Fault::Storage(PlantedBug::UncheckedHeaders),
     Fault::Storage(PlantedBug::UncheckedIndexes),
@@ -166,6 +169,7 @@ impl Fault {
             Self::DeletedStrays => &["deletes the records of a lost line"],
             Self::MissingSnapshots => &["has another image"],
             Self::UnstagedOwners => &["owners.next"],
+            Self::UnfollowedForks => &["a group skips the records"],
             Self::MajorityReceipts => &["is lost, although only"],
             Self::Storage(PlantedBug::ConfirmedReferences) => &["starts with damage"],
             Self::Storage(PlantedBug::TrustedLinks | PlantedBug::TrustedPaths) => &["changes the original's"],

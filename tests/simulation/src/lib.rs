@@ -5,7 +5,7 @@
 //! |---|---|
 //! | environment | `network`, `clock`, and the disk of `thalweg_storage::io::sim` |
 //! | hosts | `machine` outlives its processes; `process` has the cores; `host`, `mesh`, `peers` and `coordinators` connect them to the broker's code; `joining` has the controller's group |
-//! | workloads | `client` produces, `reader` fetches, `transactor` and `staged` write transactions, `committer` commits offsets, `sharer` keeps a share group's state, `operator` changes topics |
+//! | workloads | `client` produces, `reader` fetches, `transactor` and `staged` write transactions, `committer` commits offsets, `resumer` reads across forks, `sharer` keeps a share group's state, `operator` changes topics |
 //! | faults | `disturbances`: crashes, failing and slow drives, corruption, older files, wrong clocks, lost majorities, and reads from deposed leaders |
 //! | checks | `model` after every step, with `caching` for write caching, `strays` for replicas of lost metadata, `healing` at the end; `faults` has the planted bugs that the checks must find |
 //! | two clusters | `links` joins two runs with a link and a store, and takes them through a backup, a restore, a failover and back |
@@ -39,6 +39,7 @@ mod operator;
 mod peers;
 mod process;
 mod reader;
+mod resumer;
 mod run;
 mod seeds;
 mod seen;

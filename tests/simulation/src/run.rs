@@ -26,6 +26,7 @@ use super::network::{Envelope, Network, Payload, Question};
 use super::operator::{Cleanup, Operator};
 use super::process::{Process, SimCore};
 use super::reader::offset_at;
+use super::resumer::Resumer;
 use super::seen::{Count, Seen};
 use super::sharer::Sharer;
 use super::transactor::Transactor;
@@ -44,6 +45,7 @@ pub(super) struct Run {
     clients: Vec<Client>,
     pub(super) next_producer: i64,
     committer: Committer,
+    pub(super) resumer: Resumer,
     transactors: Vec<Transactor>,
     pub(super) sharer: Sharer,
     /// The reads that wait for a proof of leadership.
@@ -82,6 +84,7 @@ impl Run {
             clients: Vec::new(),
             next_producer: 1,
             committer: Committer::default(),
+            resumer: Resumer::default(),
             transactors: (0..TRANSACTORS).map(|it| Transactor::new(format!("transactor-{it}"), &[])).collect(),
             sharer: Sharer::default(),
             end_reads: Vec::new(),
@@ -397,6 +400,7 @@ impl Run {
 
     /// One step of a client of the coordinators.
     pub(super) fn application(&mut self) -> Verdict {
+        self.step_resumer()?;
         let cores: Vec<SimCore> = self.cores().cloned().collect();
         let coordinator =
             |topic| cores.iter().find(|core| core.internal(topic).is_some_and(|group| core.serves(group)));

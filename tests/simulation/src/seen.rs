@@ -66,6 +66,8 @@ pub(super) enum Count {
     OffsetFetches,
     StagedOffsetFetches,
     ShareReads,
+    /// Offsets that a coordinator has lowered to a fork.
+    LoweredGroups,
     /// Reads of a log's end whose leadership was proven.
     EndReads,
     /// Reads that would have been out of date, and were refused.

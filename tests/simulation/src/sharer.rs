@@ -1,8 +1,9 @@
-//! The leaders of one share-partition, as clients of the share coordinator. The start offset only rises, and a former
+//! The leaders of one share-partition, as clients of the share coordinator. The start offset falls only at a fork, and a former
 //! leader's writes are fenced.
 
 use thalweg_coordinator::share::partition::StateChange;
 use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, StateKey};
+use thalweg_model::metadata::ForkNumber;
 use thalweg_protocol::StrBytes;
 use thalweg_replica::shards::Answer;
 use thalweg_storage::io::sim::SimRandom;
@@ -12,14 +13,13 @@ use super::links::READ_TOPIC_ID;
 use super::model::Verdict;
 use super::process::SimCore;
 
-/// The state epoch. The state is initialised once.
-const STATE_EPOCH: i32 = 0;
-
 #[derive(Default)]
 pub(super) struct Sharer {
     /// Each site has its own group.
     pub(super) site: usize,
     has_begun: bool,
+    /// It rises with each fork of the topic.
+    state_epoch: i32,
     /// The current leader's epoch. Its read fences all earlier leaders.
     leader_epoch: i32,
     has_read: bool,
@@ -74,6 +74,13 @@ impl Sharer {
             (Waits::Read(kept), Response::Read(Ok(state))) => {
                 (self.has_read, self.reads) = (true, self.reads + 1);
                 let found = state.as_ref().map(|state| state.kept.start_offset.max(0));
+                if let Some(state) = state.as_ref().filter(|state| state.fork != ForkNumber::NONE)
+                    && state.kept.state_epoch > self.state_epoch
+                {
+                    self.state_epoch = state.kept.state_epoch;
+                    self.kept = self.kept.min(state.kept.start_offset.max(0));
+                }
+                let kept = kept.min(self.kept);
                 if found.is_none_or(|found| found < kept || found > self.sent) {
                     return Err(format!(
                         "a share group is at {found:?}, after it was at {kept}; {} was the last",
@@ -95,9 +102,10 @@ impl Sharer {
 
     fn ask(&mut self, core: &SimCore, random: &mut SimRandom) -> Option<(Waits, Answer<Response>)> {
         let group = core.internal(STATE_TOPIC)?;
+        let state_epoch = self.state_epoch;
         let write = |leader_epoch, start_offset| {
             let change = StateChange { start_offset, ..StateChange::default() };
-            Ask::Write { state_epoch: STATE_EPOCH, leader_epoch, change }
+            Ask::Write { state_epoch, leader_epoch, change }
         };
         let (waits, ask) = if !self.has_begun {
             (Waits::Begin, Ask::Begin)

@@ -88,6 +88,13 @@ impl StagedOffsets {
         self.committed = self.offset;
     }
 
+    /// Whether the coordinator may have lowered an offset to this one.
+    fn is_fork(&self, offset: i64, model: &Model) -> bool {
+        let image = model.image();
+        let mut forks = image.topic(&self.topic).into_iter().flat_map(|topic| topic.partitions[0].forks.iter());
+        forks.any(|fork| fork.offset.0 == offset)
+    }
+
     /// Starts a fetch, or checks the response to the last one.
     pub(super) fn verify(&mut self, cores: &[SimCore], random: &mut SimRandom, model: &mut Model) -> Verdict {
         let Some((committed, mut answer)) = self.fetch.take() else {
@@ -98,6 +105,7 @@ impl StagedOffsets {
             return Ok(());
         };
         match answer.try_recv().map(|response| response.as_ref().map(fetched_offset)) {
+            Ok(Some(Some(found))) if self.is_fork(found, model) => {}
             Ok(Some(Some(found))) if found < committed || !self.committing.contains(&found) => {
                 return Err(format!(
                     "a transaction's offset {found} is committed, after {committed} was: {:?}",

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use thalweg_model::metadata::ForkNumber;
 use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
@@ -26,7 +27,7 @@ pub(crate) enum Change {
     /// An offset, or its removal.
     Offset { key: OffsetKey, value: Option<CommittedOffset> },
     /// An offset that waits for the end of its transaction.
-    HeldOffset { producer: ProducerId, key: OffsetKey, value: CommittedOffset },
+    HeldOffset { transaction: Transaction, key: OffsetKey, value: CommittedOffset },
     /// A transaction ended.
     TransactionEnd { producer: ProducerId, commit: bool },
     /// A classic group's metadata, already applied in memory.
@@ -41,6 +42,8 @@ pub(crate) enum Change {
     Streams { group: StrBytes, record: StreamsRecord },
     /// A group begins or ceases to count as fenced, which is already applied in memory.
     Fenced { group: StrBytes, is_fenced: bool },
+    /// The mark of the forks that the shard has followed.
+    Followed(ForkNumber),
 }
 
 impl Change {
@@ -80,7 +83,7 @@ impl Change {
         )
     }
 
-    /// The id of the record's group. It is empty for the end of a transaction, which concerns all groups.
+    /// The id of the record's group. It is empty for the records that concern all groups.
     pub(super) fn group(&self) -> &str {
         match self {
             Self::Offset { key, .. } | Self::HeldOffset { key, .. } => &key.group,
@@ -90,7 +93,7 @@ impl Change {
             | Self::Fenced { group, .. }
             | Self::Modern { group, .. }
             | Self::Streams { group, .. } => group,
-            Self::TransactionEnd { .. } => "",
+            Self::TransactionEnd { .. } | Self::Followed(_) => "",
         }
     }
 
@@ -103,6 +106,7 @@ impl Change {
             Self::Modern { group, kind, record } => Record::Modern(group.clone(), *kind, record.clone()),
             Self::Streams { group, record } => Record::Streams(group.clone(), record.clone()),
             Self::Fenced { group, is_fenced } => Record::Fenced(group.clone(), *is_fenced),
+            Self::Followed(number) => Record::Followed(*number),
             Self::TransactionEnd { .. } => unreachable!("the partition writes transaction markers"),
         }
     }
@@ -172,7 +176,17 @@ pub(crate) struct Appends {
 }
 
 impl Appends {
-    /// The number of writes that have failed or were rejected so far.
+    /// Whether no write is in flight.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// The number of writes in flight.
+    pub(crate) fn count(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// The number of writes that have failed or were rejected so far, apart from those of ended transactions.
     pub(crate) const fn failures(&self) -> u64 {
         self.failures
     }
@@ -291,12 +305,14 @@ impl GroupShard {
         debug_assert!(self.cx.appends.pending.first_key_value().is_none_or(|(first, _)| *first >= token));
         if let Some(pending) = self.cx.appends.pending.remove(&token) {
             let result = result.map_err(append_error);
-            self.cx.appends.failures += u64::from(result.is_err());
+            let has_ended = matches!(result, Err(ErrorCode::InvalidTxnState | ErrorCode::InvalidProducerEpoch));
+            self.cx.appends.failures += u64::from(result.is_err() && !has_ended);
             if let (Completion::Part, Err(error)) = (&pending.completion, result) {
                 self.cx.appends.fail_last_part(error);
             }
             self.complete(pending, result);
         }
+        self.follow_forks();
         self.finish()
     }
 
@@ -398,7 +414,7 @@ impl GroupShard {
     fn settle(&mut self, change: Change, durable: bool) {
         let order = self.next_order();
         match change {
-            Change::Group { .. } | Change::Fenced { .. } => {}
+            Change::Group { .. } | Change::Fenced { .. } | Change::Followed(_) => {}
             Change::Offset { key, value } => {
                 let (group, _) = self.group_and_context(&key.group);
                 if let Some(group) = group {
@@ -409,13 +425,13 @@ impl GroupShard {
                 }
                 self.take_stock(&key.group);
             }
-            Change::HeldOffset { producer, key, value } => {
+            Change::HeldOffset { transaction, key, value } => {
                 let (group, _) = self.group_and_context(&key.group);
                 if let Some(group) = group {
                     group.land_offset(&key);
                 }
                 if durable {
-                    self.hold_offset(producer, &key, value, order);
+                    self.hold_offset(transaction, &key, value, order);
                 }
                 self.take_stock(&key.group);
             }

@@ -58,16 +58,22 @@ pub(crate) fn split(changes: Vec<Change>, size_bytes: usize) -> Vec<Vec<Change>>
     let mut part_bytes = 0;
 
     for change in changes {
-        let may_end = |last: &Change| matches!(last, Change::Offset { .. }) || last.group() != change.group();
+        let may_end = |last: &Change| {
+            matches!(last, Change::Offset { .. } | Change::HeldOffset { .. }) || last.group() != change.group()
+        };
         if part_bytes >= size_bytes && part.last().is_some_and(may_end) {
             parts.push(std::mem::take(&mut part));
             part_bytes = 0;
         }
 
         part_bytes += TOMBSTONE_BYTES + change.group().len();
-        if let Change::Offset { key, value } = &change {
-            part_bytes += key.topic.len() + value.as_ref().map_or(0, |value| OFFSET_VALUE_BYTES + value.metadata.len());
-        }
+        part_bytes += match &change {
+            Change::Offset { key, value: None } => key.topic.len(),
+            Change::Offset { key, value: Some(value) } | Change::HeldOffset { key, value, .. } => {
+                key.topic.len() + OFFSET_VALUE_BYTES + value.metadata.len()
+            }
+            _ => 0,
+        };
         part.push(change);
     }
     parts.push(part);

@@ -1,11 +1,12 @@
 //! State shared by all groups of a shard: settings, timers and the current event's effects.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use thalweg_model::config::group::GroupBounds;
 use thalweg_model::state_memory::StateMemory;
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::transaction::EndRequest;
+use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::append::{Appends, Completion};
 use super::batch::{self, BatchLimits};
@@ -102,6 +103,8 @@ pub(crate) struct Context {
     pub(crate) timers: Timers,
     pub(crate) appends: Appends,
     pub(crate) member_ids: MemberIds,
+    /// The groups whose members were [fenced](super::fence) recently. They may have been deleted since.
+    pub(crate) fenced: BTreeSet<StrBytes>,
     /// This core's view of the cluster's topics.
     pub(crate) cluster: Cluster,
     /// The budget that all group state is charged to.
@@ -119,6 +122,7 @@ impl Context {
             timers: Timers::default(),
             appends: Appends::default(),
             member_ids: MemberIds::new(seed),
+            fenced: BTreeSet::new(),
             cluster: Cluster::default(),
             memory: StateMemory::new(usize::MAX),
             added_bytes: 0,

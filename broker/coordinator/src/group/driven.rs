@@ -1,5 +1,9 @@
 //! The group shard's interface to its driver.
 
+use std::sync::Arc;
+
+use thalweg_model::metadata::ClusterImage;
+
 use super::ErrorCode;
 use super::effect::{AppendToken, Effect, Errand, Response};
 use super::shard::GroupShard;
@@ -28,6 +32,14 @@ impl Shard for GroupShard {
 
     fn needs_proof(response: &Response) -> bool {
         !response.is_routine_heartbeat()
+    }
+
+    fn notice_forks(&mut self, image: &Arc<ClusterImage>) {
+        self.notice_forks(image);
+    }
+
+    fn is_catching_up(&self) -> bool {
+        self.is_catching_up()
     }
 
     fn next_deadline(&self) -> Option<MonotonicMs> {

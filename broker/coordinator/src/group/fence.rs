@@ -30,10 +30,10 @@ impl GroupShard {
         let is_classic = !group.is_modern();
 
         // The writes of an earlier attempt may have failed. A classic group's members then stay removed only in memory.
-        if readers.is_empty() && !self.fenced.contains(id) {
+        if readers.is_empty() && !self.cx.fenced.contains(id) {
             return;
         }
-        self.fenced.insert(id.clone());
+        self.cx.fenced.insert(id.clone());
         self.schedule_end_of_fence(id);
         self.cx.append(vec![Change::Fenced { group: id.clone(), is_fenced: true }], Completion::Nothing);
 
@@ -52,7 +52,7 @@ impl GroupShard {
     /// Refuses a commit that may come from a fenced member which has already given up its epoch.
     pub(crate) fn check_not_fenced(&self, group: &str, member: &str, epoch: i32) -> Result<(), ErrorCode> {
         let is_former_member = epoch < 0 && !member.is_empty();
-        if is_former_member && self.fenced.contains(group.as_bytes()) {
+        if is_former_member && self.cx.fenced.contains(group.as_bytes()) {
             return Err(ErrorCode::UnknownMemberId);
         }
         Ok(())
@@ -64,7 +64,7 @@ impl GroupShard {
     }
 
     pub(crate) fn end_fence(&mut self, id: &StrBytes) {
-        self.fenced.remove(id);
+        self.cx.fenced.remove(id);
         self.cx.append(vec![Change::Fenced { group: id.clone(), is_fenced: false }], Completion::Nothing);
     }
 }

@@ -44,6 +44,9 @@ pub(crate) const EXPIRY_GROUPS_PER_TICK_MAX: usize = 10_000;
 #[cfg(test)]
 pub(crate) const EXPIRY_GROUPS_PER_TICK_MAX: usize = 2;
 
+/// Groups, members and offsets that one tick looks at for a fork. One group is never divided.
+pub(crate) const FORK_ITEMS_PER_TICK_MAX: usize = if cfg!(test) { 3 } else { 10_000 };
+
 /// Decompressed size of one `__consumer_offsets` batch during loading.
 pub(crate) const LOAD_BATCH_SIZE_MAX_BYTES: usize = 256 * 1024 * 1024;
 

@@ -4,6 +4,7 @@ use indexmap::IndexMap;
 use thalweg_protocol::records::{self, ControlRecord, Marker};
 use thalweg_protocol::{ProducerId, TimestampMs};
 
+use super::append::Transaction;
 use super::caller::own;
 use super::classic::member::{Member, Protocol};
 use super::classic::state::GroupState;
@@ -35,7 +36,11 @@ impl GroupShard {
                 let order = LogOrder(record.offset.0);
                 self.note_order(order);
                 let decoded = LOG.decoded(&record, record_codec::decode(key, record.value.as_deref()))?;
-                let transaction = attributes.is_transactional().then_some(producer);
+                let transaction = attributes.is_transactional().then_some(Transaction {
+                    producer,
+                    epoch: view.header.producer_epoch,
+                    guard: None,
+                });
                 self.replay(decoded, record.timestamp, transaction, order);
             }
             Ok(())
@@ -50,10 +55,10 @@ impl GroupShard {
         Ok(())
     }
 
-    fn replay(&mut self, record: Record, at: TimestampMs, transaction: Option<ProducerId>, order: LogOrder) {
+    fn replay(&mut self, record: Record, at: TimestampMs, transaction: Option<Transaction>, order: LogOrder) {
         match record {
             Record::Offset(key, Some(value)) => match transaction {
-                Some(producer) => self.hold_offset(producer, &key, value, order),
+                Some(transaction) => self.hold_offset(transaction, &key, value, order),
                 None => {
                     let group = self.create_group(&key.group);
                     group.set_offset(&key, Some(CommittedOffset { order, ..value }));
@@ -79,8 +84,9 @@ impl GroupShard {
                 group.note_epoch(record.begins_epoch(), at);
                 group.streams.replay(&record);
             }
-            Record::Fenced(id, true) => drop(self.fenced.insert(id)),
-            Record::Fenced(id, false) => drop(self.fenced.remove(&id)),
+            Record::Fenced(id, true) => drop(self.cx.fenced.insert(id)),
+            Record::Fenced(id, false) => drop(self.cx.fenced.remove(&id)),
+            Record::Followed(number) => self.following.followed = number,
             Record::Other(_) => {}
         }
     }
@@ -106,11 +112,12 @@ impl GroupShard {
             group.weigh(0, &self.cx.memory);
         }
         self.watch_consumers();
-        for id in self.fenced.clone() {
+        for id in self.cx.fenced.clone() {
             self.schedule_end_of_fence(&id);
         }
         self.cx.timers.note_restored();
         self.schedule_expiry();
+        self.follow_forks();
         self.finish()
     }
 
@@ -127,7 +134,7 @@ impl GroupShard {
             }
         }
         self.transactions.clear();
-        self.fenced.clear();
+        self.cx.fenced.clear();
         self.cx.timers.clear();
         self.expiry_at = None;
         let mut effects = self.finish();

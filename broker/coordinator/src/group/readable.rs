@@ -35,6 +35,9 @@ pub fn readable(key: &[u8], value: Option<&[u8]>) -> Option<Readable> {
         Record::Modern(group, _, record) => of_consumers(&group, record),
         Record::Streams(group, record) => of_streams(&group, record),
         Record::Fenced(group, is_fenced) => of_group("fence", &group, is_fenced.then(|| json!({}))),
+        Record::Followed(number) => {
+            Readable { kind: "followed fork", key: json!({}), value: json!({"fork": number.0}) }
+        }
         Record::Other(_) => return None,
     })
 }

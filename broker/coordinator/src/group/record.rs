@@ -1,6 +1,7 @@
 //! The record types of `__consumer_offsets`. [`super::record_codec`] encodes them.
 
 use bytes::Bytes;
+use thalweg_model::metadata::ForkNumber;
 use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::classic::CommittedOffset;
@@ -51,6 +52,8 @@ pub(crate) enum Record {
     Streams(StrBytes, StreamsRecord),
     /// Whether the group's members were fenced recently. `false` is a tombstone.
     Fenced(StrBytes, bool),
+    /// The last fork that all groups of this partition have followed.
+    Followed(ForkNumber),
     /// A record with an unknown key version.
     Other(i16),
 }

@@ -10,6 +10,7 @@
 //! Keys from version 1000 on are Thalweg's own. Kafka's tools skip them.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use thalweg_model::metadata::ForkNumber;
 use thalweg_protocol::{LeaderEpoch, TimestampMs};
 use uuid::Uuid;
 
@@ -33,6 +34,7 @@ const TAG_TOPIC_ID: u64 = 0;
 const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_VALUE_VERSION: i16 = 3;
 const FENCED_KEY_VERSION: i16 = 1000;
+const FOLLOWED_KEY_VERSION: i16 = 1001;
 const OWN_VALUE_VERSION: i16 = 0;
 
 /// Key and value of `record`.
@@ -58,6 +60,13 @@ pub(crate) fn encode(record: &Record) -> Result<(Bytes, Option<Bytes>), CodecErr
             key.put_i16(FENCED_KEY_VERSION);
             put_string(&mut key, "group", group)?;
             Ok((key.freeze(), is_fenced.then(|| Bytes::copy_from_slice(&OWN_VALUE_VERSION.to_be_bytes()))))
+        }
+        Record::Followed(number) => {
+            key.put_i16(FOLLOWED_KEY_VERSION);
+            let mut value = BytesMut::new();
+            value.put_i16(OWN_VALUE_VERSION);
+            value.put_u64(number.0);
+            Ok((key.freeze(), Some(value.freeze())))
         }
         Record::Other(version) => Err(CodecError::Version(*version)),
     }
@@ -128,6 +137,7 @@ pub(crate) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, Cod
         }
         GROUP_KEY_VERSION => Ok(Record::Group(text(&mut key, "group")?, value.map(decode_group).transpose()?)),
         FENCED_KEY_VERSION => Ok(Record::Fenced(text(&mut key, "group")?, value.is_some())),
+        FOLLOWED_KEY_VERSION => Ok(Record::Followed(value.map(decode_followed).transpose()?.unwrap_or_default())),
         other => decode_newer(other, &mut key, value),
     }
 }
@@ -142,6 +152,14 @@ fn decode_newer(version: i16, key: &mut &[u8], value: Option<&[u8]>) -> Result<R
     }
     let streams = streams::codec::decode(version, key, value)?;
     Ok(streams.map_or(Record::Other(version), |(group, record)| Record::Streams(group, record)))
+}
+
+fn decode_followed(mut from: &[u8]) -> Result<ForkNumber, CodecError> {
+    let version = from.try_get_i16().map_err(|_| CodecError::Cut("version"))?;
+    if version != OWN_VALUE_VERSION {
+        return Err(CodecError::Version(version));
+    }
+    from.try_get_u64().map(ForkNumber).map_err(|_| CodecError::Cut("fork"))
 }
 
 fn decode_offset(mut from: &[u8]) -> Result<CommittedOffset, CodecError> {

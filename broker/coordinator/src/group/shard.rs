@@ -1,6 +1,5 @@
 //! [`GroupShard`]: all groups of one partition of `__consumer_offsets`.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use indexmap::IndexMap;
@@ -15,6 +14,7 @@ use super::classic::state::GroupState;
 use super::consumer::Cluster;
 use super::context::{Context, GroupConfig};
 use super::effect::Effect;
+use super::forks::Following;
 use super::limits::STRING_LENGTH_MAX;
 use super::offsets::pending::{GroupsOfTransactions, LogOrder};
 use super::timers::{GroupTimer, TimerKey};
@@ -28,8 +28,7 @@ pub struct GroupShard {
     pub(crate) cx: Context,
     /// Groups for which open transactions have committed offsets.
     pub(crate) transactions: GroupsOfTransactions,
-    /// The groups whose members were [fenced](super::fence) recently. They may have been deleted since.
-    pub(crate) fenced: BTreeSet<StrBytes>,
+    pub(crate) following: Following,
     /// The log position of the last durable change.
     order: LogOrder,
     /// The time of the next check for expired offsets.
@@ -53,7 +52,7 @@ impl GroupShard {
             groups: IndexMap::new(),
             cx: Context::new(config, seed),
             transactions: GroupsOfTransactions::default(),
-            fenced: BTreeSet::new(),
+            following: Following::default(),
             order: LogOrder::default(),
             expiry_at: None,
             expiry_left: None,
@@ -74,7 +73,7 @@ impl GroupShard {
 
     /// Applies a cluster image, unless the shard has a later one.
     pub fn set_image(&mut self, image: Arc<ClusterImage>) {
-        if image.version >= self.cx.cluster.image().version {
+        if image.version >= self.cx.cluster.version() {
             self.cx.cluster = Cluster::new(image, self.cx.config.bounds.clone());
         }
     }
@@ -82,7 +81,7 @@ impl GroupShard {
     /// Whether the shard is loaded and serves requests.
     #[must_use]
     pub fn is_serving(&self) -> bool {
-        self.phase == Phase::Serving
+        self.check_serving().is_ok()
     }
 
     /// The number of groups.
@@ -94,7 +93,7 @@ impl GroupShard {
     /// The time of the next call to [`Self::tick`].
     #[must_use]
     pub fn next_deadline(&self) -> Option<MonotonicMs> {
-        self.cx.timers.next().into_iter().chain(self.expiry_at).min()
+        self.cx.timers.next().into_iter().chain(self.expiry_at).chain(self.next_fork_step()).min()
     }
 
     /// Fires the timers that are due. An early call does nothing.
@@ -125,6 +124,7 @@ impl GroupShard {
         if self.expiry_at.is_some_and(|at| at <= now.monotonic) {
             self.expire();
         }
+        self.follow_forks();
         self.finish()
     }
 
@@ -145,7 +145,8 @@ impl GroupShard {
     }
 
     pub(crate) fn check_serving(&self) -> Result<(), ErrorCode> {
-        self.phase.check_serving()
+        self.phase.check_serving()?;
+        if self.is_behind() || self.lacks_followed_fork() { Err(ErrorCode::CoordinatorLoadInProgress) } else { Ok(()) }
     }
 
     pub(crate) fn group(&self, id: &str) -> Option<&Group> {

@@ -71,6 +71,11 @@ pub(crate) struct Weight {
 }
 
 impl Weight {
+    /// The members and their partitions at the last recount.
+    pub(crate) const fn member_parts(&self) -> usize {
+        self.members.parts
+    }
+
     fn is_due(&self) -> bool {
         self.changes * CHANGED_PART >= self.members.parts || self.added_bytes * CHANGED_PART >= self.members.bytes
     }

@@ -1,6 +1,7 @@
 //! Requests to a shard about one share-partition. They can come from any node.
 
 use serde::{Deserialize, Serialize};
+use thalweg_model::metadata::{ClusterImage, ForkNumber};
 
 use super::shard::{ShareStateShard, UNINITIALIZED, UNINITIALIZED_EPOCH};
 use super::{Effect, ErrorCode, Response, StateKey};
@@ -33,12 +34,31 @@ pub enum Ask {
         change: StateChange,
     },
     Delete,
+    /// Another request, whose sender knows this fork of the partition. The shard must have followed it. Requires cluster
+    /// level 7, as forks do.
+    AfterFork {
+        fork: ForkNumber,
+        ask: Box<Self>,
+    },
+}
+
+impl Ask {
+    /// Names the last fork of the key's partition in the request, if there is one.
+    #[must_use]
+    pub fn after_forks(self, key: &StateKey, image: &ClusterImage) -> Self {
+        match key.forks(image).and_then(|forks| forks.last()) {
+            Some(fork) => Self::AfterFork { fork: fork.number, ask: Box::new(self) },
+            None => self,
+        }
+    }
 }
 
 impl ShareStateShard {
     /// The kind of reply depends on the state: a request to begin is a read if the state exists.
     pub fn handle(&mut self, key: &StateKey, ask: &Ask, token: ReplyTo<Response>, now: Now) -> Vec<Effect> {
         match ask {
+            Ask::AfterFork { fork, ask } if self.following.knows(*fork) => self.handle(key, ask, token, now),
+            Ask::AfterFork { .. } => self.refuse(token.narrow(), ErrorCode::CoordinatorLoadInProgress),
             Ask::Initialize { state_epoch: Some(epoch), .. } if self.is_fenced(key, *epoch) => {
                 self.refuse(token.narrow(), ErrorCode::FencedStateEpoch)
             }

@@ -2,6 +2,7 @@
 //! (`docs/formats/share-group-state.md`).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use thalweg_model::metadata::ForkNumber;
 use thalweg_protocol::TimestampMs;
 use uuid::Uuid;
 
@@ -17,6 +18,8 @@ const VALUE_VERSION: i16 = 0;
 /// The tag of the delivery-complete count. The count is -1 if unknown.
 const TAG_DELIVERY_COMPLETE: u64 = 0;
 const DELIVERY_COMPLETE_UNKNOWN: i32 = -1;
+/// Thalweg's own tag, for the last fork that a snapshot has followed.
+const TAG_FORK: u64 = 10_000;
 
 /// One record.
 #[derive(Clone, PartialEq, Debug)]
@@ -64,7 +67,7 @@ fn encode_snapshot(state: &State) -> Bytes {
     to.put_i64(state.created_at.0);
     to.put_i64(state.written_at.0);
     put_batches(&mut to, &state.kept.batches);
-    put_delivery_complete(&mut to, state.kept.delivery_complete_count);
+    put_tags(&mut to, Tags { delivery_complete_count: state.kept.delivery_complete_count, fork: state.fork });
     to.freeze()
 }
 
@@ -75,7 +78,7 @@ fn encode_update(update: &Update) -> Bytes {
     to.put_i32(update.leader_epoch);
     to.put_i64(update.change.start_offset);
     put_batches(&mut to, &update.change.batches);
-    put_delivery_complete(&mut to, update.change.delivery_complete_count);
+    put_tags(&mut to, Tags { delivery_complete_count: update.change.delivery_complete_count, fork: ForkNumber::NONE });
     to.freeze()
 }
 
@@ -90,14 +93,28 @@ fn put_batches(to: &mut BytesMut, batches: &[StateBatch]) {
     }
 }
 
-fn put_delivery_complete(to: &mut BytesMut, count: i32) {
-    if count == DELIVERY_COMPLETE_UNKNOWN {
-        return put_varint(to, 0);
+/// The tagged fields of a snapshot or an update.
+#[derive(Clone, Copy)]
+struct Tags {
+    delivery_complete_count: i32,
+    fork: ForkNumber,
+}
+
+fn put_tags(to: &mut BytesMut, tags: Tags) {
+    let has_count = tags.delivery_complete_count != DELIVERY_COMPLETE_UNKNOWN;
+    let has_fork = tags.fork != ForkNumber::NONE;
+    put_varint(to, u64::from(has_count) + u64::from(has_fork));
+
+    if has_count {
+        put_varint(to, TAG_DELIVERY_COMPLETE);
+        put_varint(to, 4);
+        to.put_i32(tags.delivery_complete_count);
     }
-    put_varint(to, 1);
-    put_varint(to, TAG_DELIVERY_COMPLETE);
-    put_varint(to, 4);
-    to.put_i32(count);
+    if has_fork {
+        put_varint(to, TAG_FORK);
+        put_varint(to, 8);
+        to.put_u64(tags.fork.0);
+    }
 }
 
 /// The record with this key and value (`None`: a tombstone).
@@ -129,8 +146,9 @@ fn decode_snapshot(from: &mut &[u8]) -> Result<State, CodecError> {
     let created_at = TimestampMs(int64(from, "create timestamp")?);
     let written_at = TimestampMs(int64(from, "write timestamp")?);
     let batches = batches(from)?;
-    let kept = KeptState { state_epoch, start_offset, delivery_complete_count: delivery_complete(from)?, batches };
-    Ok(State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at, written_at })
+    let Tags { delivery_complete_count, fork } = tags(from)?;
+    let kept = KeptState { state_epoch, start_offset, delivery_complete_count, batches };
+    Ok(State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at, written_at, fork })
 }
 
 fn decode_update(from: &mut &[u8]) -> Result<Update, CodecError> {
@@ -138,7 +156,7 @@ fn decode_update(from: &mut &[u8]) -> Result<Update, CodecError> {
     let leader_epoch = int32(from, "leader epoch")?;
     let start_offset = int64(from, "start offset")?;
     let batches = batches(from)?;
-    let change = StateChange { start_offset, delivery_complete_count: delivery_complete(from)?, batches };
+    let change = StateChange { start_offset, delivery_complete_count: tags(from)?.delivery_complete_count, batches };
     Ok(Update { snapshot_epoch, leader_epoch, change })
 }
 
@@ -157,13 +175,15 @@ fn batches(from: &mut &[u8]) -> Result<Vec<StateBatch>, CodecError> {
         .collect()
 }
 
-fn delivery_complete(from: &mut &[u8]) -> Result<i32, CodecError> {
-    let mut count = DELIVERY_COMPLETE_UNKNOWN;
+fn tags(from: &mut &[u8]) -> Result<Tags, CodecError> {
+    let mut tags = Tags { delivery_complete_count: DELIVERY_COMPLETE_UNKNOWN, fork: ForkNumber::NONE };
     tagged(from, |tag, mut field| {
-        if tag == TAG_DELIVERY_COMPLETE {
-            count = int32(&mut field, "delivery complete count")?;
+        match tag {
+            TAG_DELIVERY_COMPLETE => tags.delivery_complete_count = int32(&mut field, "delivery complete count")?,
+            TAG_FORK => tags.fork = ForkNumber(field.try_get_u64().map_err(|_| CodecError::Cut("fork"))?),
+            _ => {}
         }
         Ok(())
     })?;
-    Ok(count)
+    Ok(tags)
 }

@@ -14,6 +14,7 @@ mod ask;
 mod codec;
 pub mod dead_letters;
 mod driven;
+mod forks;
 mod load;
 mod merge;
 pub mod partition;

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thalweg_model::metadata::ForkNumber;
 use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::codec::{self, Record, Update};
+use super::forks::Following;
 use super::states::{States, size_of_key};
 use super::upkeep::{Snapshots, Upkeep};
 use super::{AppendToken, Effect, ErrorCode, Response, StateKey, replies};
@@ -65,6 +67,8 @@ pub struct State {
     pub updates: u32,
     pub created_at: TimestampMs,
     pub written_at: TimestampMs,
+    /// The last fork of the topic partition that the state has followed.
+    pub fork: ForkNumber,
 }
 
 /// An append in flight, and the requests that wait for it.
@@ -91,6 +95,7 @@ pub struct ShareStateShard {
     /// The offset of each share-partition's latest snapshot. The log before the lowest one can be deleted.
     pub(super) snapshots: Snapshots,
     pub(super) upkeep: Upkeep,
+    pub(super) following: Following,
     token_next: u64,
     pending: BTreeMap<AppendToken, Pending>,
     /// The budget that the state counts against.
@@ -110,6 +115,7 @@ impl ShareStateShard {
             current: States::default(),
             snapshots: Snapshots::default(),
             upkeep: Upkeep::default(),
+            following: Following::default(),
             token_next: 0,
             pending: BTreeMap::new(),
             memory: StateMemory::new(usize::MAX),
@@ -182,7 +188,8 @@ impl ShareStateShard {
         };
         let delivery_complete_count = if start_offset == UNINITIALIZED { -1 } else { 0 };
         let kept = KeptState { state_epoch, start_offset, delivery_complete_count, batches: Vec::new() };
-        let state = State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at: now, written_at: now };
+        let fork = self.following.last_fork_of(key);
+        let state = State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at: now, written_at: now, fork };
         match result {
             Ok(()) => self.append(vec![Record::Snapshot(key.clone(), Some(state))], Some(token), now),
             Err(error) => self.reply(token, Err(error)),
@@ -273,6 +280,7 @@ impl ShareStateShard {
             updates: 0,
             created_at: now,
             written_at: now,
+            fork: state.fork,
         };
         Ok(Record::Snapshot(key.clone(), Some(snapshot)))
     }
@@ -284,7 +292,8 @@ impl ShareStateShard {
         token: Option<ReplyTo<replies::Written>>,
         now: TimestampMs,
     ) -> Vec<Effect> {
-        if let Err(error) = self.check_serving() {
+        // A deletion needs no state that has followed the forks.
+        if let Err(error) = self.phase.check_serving() {
             self.reply_written(token, Err(error));
             return self.finish();
         }
@@ -314,7 +323,13 @@ impl ShareStateShard {
 
     /// Returns the error for requests unless the shard is serving.
     pub fn check_serving(&self) -> Result<(), ErrorCode> {
-        self.phase.check_serving()
+        self.phase.check_serving()?;
+        if self.following.is_behind() { Err(ErrorCode::CoordinatorLoadInProgress) } else { Ok(()) }
+    }
+
+    /// Whether no append is in flight.
+    pub(super) fn is_idle(&self) -> bool {
+        self.pending.is_empty()
     }
 
     pub(super) fn append(&mut self, records: Vec<Record>, reply: Option<ReplyTo<replies::Written>>, now: TimestampMs) {
@@ -330,7 +345,10 @@ impl ShareStateShard {
                 self.pending.insert(token, Pending { records, first: None, replies, reads: Vec::new() });
                 self.effects.push(Effect::Append { token, batch });
             }
-            Err(error) => self.reply_written(reply, Err(append_error(error))),
+            Err(error) => {
+                self.following.note_failure();
+                self.reply_written(reply, Err(append_error(error)));
+            }
         }
     }
 
@@ -350,6 +368,9 @@ impl ShareStateShard {
     }
 
     fn complete(&mut self, pending: Pending, result: Result<(), ErrorCode>) {
+        if result.is_err() {
+            self.following.note_failure();
+        }
         for (at, record) in (0..).zip(&pending.records) {
             match result {
                 Ok(()) => self.durable.replay(record),
@@ -362,7 +383,7 @@ impl ShareStateShard {
         self.reply_written(pending.replies, result);
         for (token, key) in pending.reads {
             // The read fails with the append: a leader must not continue until older leaders are fenced.
-            let kept = result.map(|()| self.durable.get(&key).cloned());
+            let kept = result.and(self.check_serving()).map(|()| self.durable.get(&key).cloned());
             self.reply(token, kept);
         }
     }

@@ -30,7 +30,8 @@ fn batch(first: i64, last: i64, state: i8) -> StateBatch {
 #[test]
 fn records_are_as_kafka_writes_them_and_read_back_the_same() {
     let kept = KeptState { state_epoch: 2, start_offset: 7, delivery_complete_count: 1, batches: vec![batch(8, 9, 2)] };
-    let state = State { kept, snapshot_epoch: 3, leader_epoch: 4, updates: 0, created_at: NOW, written_at: NOW };
+    let state =
+        State { kept, snapshot_epoch: 3, leader_epoch: 4, created_at: NOW, written_at: NOW, ..State::default() };
     let change = StateChange { start_offset: 7, delivery_complete_count: -1, batches: vec![batch(8, 9, 2)] };
     let update = Update { snapshot_epoch: 3, leader_epoch: 4, change };
     let one = "0000000000000008_0000000000000009_02_0001_00";
@@ -437,4 +438,78 @@ fn the_partitions_of_a_group_with_the_longest_id_are_deleted() {
     let effects = shard.delete(|_| true, None, NOW);
     settle(&mut shard, effects, &mut end);
     assert_eq!(shard.of_group(&group).count(), 0);
+}
+
+/// Commits the appends of `effects`, and runs the timers, until the shard serves. Returns the last response.
+fn run_until_serving(shard: &mut ShareStateShard, log: &mut Vec<Bytes>, effects: Vec<Effect>) -> Option<Response> {
+    let mut queue = VecDeque::from(effects);
+    let mut last = None;
+    for step in 0..100 {
+        let now = Now::at(step + shard.next_fork_step().map_or(0, |at| at.0));
+        match queue.pop_front() {
+            Some(Effect::Append { token, batch }) => {
+                log.push(batch);
+                queue.extend(crate::Shard::appended(shard, token, Ok(()), now));
+            }
+            Some(Effect::Reply { response, .. }) => last = Some(*response),
+            Some(Effect::Errand(_)) => {}
+            None if shard.check_serving().is_ok() => return last,
+            None => queue.extend(crate::Shard::tick(shard, now)),
+        }
+    }
+    panic!("the shard does not serve");
+}
+
+#[test]
+fn a_fork_lowers_each_state_once_and_fences_its_leader() {
+    let mut image = thalweg_model::metadata::ClusterImage::default();
+    let create = thalweg_model::metadata::Command::CreateTopic {
+        name: "t".to_owned(),
+        id: key(0).topic,
+        internal: false,
+        assignments: vec![vec![1]; 2],
+        configs: BTreeMap::new(),
+    };
+    image.apply(create).unwrap();
+
+    let mut shard = ShareStateShard::new(ShareStateConfig::default());
+    shard.loaded();
+    let mut log = Vec::new();
+    let ask = |shard: &mut ShareStateShard, log: &mut Vec<Bytes>, key: &StateKey, ask: Ask| {
+        let effects = shard.handle(key, &ask, ReplyToken(0).into(), Now::at(0));
+        run_until_serving(shard, log, effects).unwrap()
+    };
+    let write = |state_epoch, start_offset, batches| {
+        let change = StateChange { start_offset, delivery_complete_count: 6, batches };
+        Ask::Write { state_epoch, leader_epoch: 0, change }
+    };
+    let behind = StateKey { group: StrBytes::from_static_str("h"), ..key(0) };
+    for (key, start_offset) in [(&key(0), 10), (&key(1), 10), (&behind, 2)] {
+        ask(&mut shard, &mut log, key, Ask::BeginAt { start_offset, leader_epoch: 0 });
+    }
+    ask(&mut shard, &mut log, &behind, write(0, 2, vec![batch(3, 8, 2)]));
+
+    crate::script::fork(&mut image, "t", 5);
+    let image = Arc::new(image);
+    let early = ask(&mut shard, &mut log, &key(0), Ask::Read { leader_epoch: 0 }.after_forks(&key(0), &image));
+    assert_eq!(early, Response::Written(Err(ErrorCode::CoordinatorLoadInProgress)));
+
+    shard.set_image(&image);
+    assert_eq!(shard.check_serving(), Err(ErrorCode::CoordinatorLoadInProgress));
+    run_until_serving(&mut shard, &mut log, Vec::new());
+    assert_eq!([0, 1].map(|index| shard.durable[&key(index)].kept.start_offset), [5, 10]);
+    let clipped =
+        KeptState { state_epoch: 1, start_offset: 2, delivery_complete_count: 2, batches: vec![batch(3, 4, 2)] };
+    assert_eq!(shard.durable[&behind].kept, clipped);
+
+    let late = ask(&mut shard, &mut log, &key(0), write(0, 11, Vec::new()));
+    assert_eq!(late, Response::Written(Err(ErrorCode::FencedStateEpoch)));
+    ask(&mut shard, &mut log, &key(0), write(1, 8, Vec::new()));
+
+    let mut next = ShareStateShard::new(ShareStateConfig::default());
+    next.set_image(&image);
+    log.iter().for_each(|batch| next.load(batch).unwrap());
+    next.loaded();
+    run_until_serving(&mut next, &mut log, Vec::new());
+    assert_eq!(next.durable[&key(0)].kept.start_offset, 8);
 }

@@ -4,11 +4,13 @@
 //! the commit of an append that began after its request had arrived.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt as _;
 use futures::channel::{mpsc, oneshot};
 use thalweg_coordinator::{Effect, Effects, Now, ReplyToken, Shard};
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
 
@@ -122,6 +124,27 @@ fn execute<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effects: 
         }
     }
     host.note_deadline(hosted);
+    if hosted.is_awaited.get() && !hosted.shard.borrow().is_catching_up() {
+        hosted.is_awaited.set(false);
+        hosted.ready.raise();
+    }
+}
+
+/// Lets the shard begin to follow the image's forks.
+pub fn show_forks<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, image: &Arc<ClusterImage>) {
+    hosted.shard.borrow_mut().notice_forks(image);
+    if hosted.shard.borrow().is_catching_up() {
+        host.note_deadline(hosted);
+    }
+}
+
+/// Waits until the shard has loaded, and has followed the forks that it knows or has failed to.
+pub async fn await_ready<S: Shard>(hosted: &Hosted<S>) {
+    let mut seen = hosted.ready.count();
+    while !hosted.loaded.get() || hosted.shard.borrow().is_catching_up() {
+        hosted.is_awaited.set(true);
+        seen = hosted.ready.wait(seen).await;
+    }
 }
 
 /// Returns the batch's first offset and its result, unless the partition refuses it.

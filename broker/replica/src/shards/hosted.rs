@@ -44,8 +44,10 @@ pub struct Hosted<S: Shard> {
     pub group: GroupId,
     pub shard: RefCell<S>,
     pub loaded: Cell<bool>,
-    /// Raised when loading has finished or failed.
+    /// Raised when loading has finished or failed, and after the shard has caught up with forks.
     pub ready: Signal,
+    /// A request waits for `ready`.
+    pub(super) is_awaited: Cell<bool>,
     /// Appends in flight, in token order.
     pub(super) appends: mpsc::UnboundedSender<PendingAppend>,
     waiting: RefCell<HashMap<ReplyToken, oneshot::Sender<Replied<S::Response>>>>,
@@ -65,6 +67,7 @@ impl<S: Shard> Coordinators<S> {
             shard: RefCell::new(shard),
             loaded: Cell::new(false),
             ready: Signal::default(),
+            is_awaited: Cell::new(false),
             appends,
             waiting: RefCell::default(),
             next_token: Cell::new(0),

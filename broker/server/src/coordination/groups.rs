@@ -14,7 +14,7 @@ use thalweg_model::limits::BATCH_MAX_BYTES;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::StrBytes;
 use thalweg_raft_types::GroupId;
-use thalweg_replica::shards::{Coordinators, Hosted};
+use thalweg_replica::shards::{Coordinators, Hosted, drive};
 
 use super::shards::Kind;
 use crate::cores::Core;
@@ -59,6 +59,7 @@ impl Core {
     pub(crate) fn show_image_to_groups(&self, image: &Arc<ClusterImage>) {
         for hosted in self.coordination.groups.all() {
             hosted.shard.borrow_mut().set_image(Arc::clone(image));
+            drive::show_forks(self, &hosted, image);
         }
     }
 

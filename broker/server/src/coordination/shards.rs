@@ -84,13 +84,11 @@ impl Core {
         shards.into_iter().map(|shard| shard.map_err(|_| ErrorCode::CoordinatorLoadInProgress)).collect()
     }
 
-    /// Returns the shard of a partition after it has loaded. It may have a successor already.
+    /// Returns the shard of a partition after it has loaded, and has followed the forks in this core's image. It may have a successor already.
     pub async fn loaded_shard<S: Kind>(&self, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
         let hosted = self.host_shard::<S>(group)?;
-        let mut seen = 0;
-        while !hosted.loaded.get() {
-            seen = hosted.ready.wait(seen).await;
-        }
+        drive::show_forks(self, &hosted, &self.image());
+        drive::await_ready(&hosted).await;
         Ok(hosted)
     }
 

@@ -8,6 +8,7 @@ use thalweg_coordinator::share::partition::{KeptState, ShareLimits, StateChange}
 use thalweg_coordinator::share::{Ask, Errand, Response, STATE_TOPIC, ShareStateConfig, ShareStateShard, StateKey};
 use thalweg_model::config::group::share_reset::ShareReset;
 use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARE_PARTITIONS_PER_CORE_MAX};
+use thalweg_model::metadata::ClusterImage;
 use thalweg_model::state_memory::Kind as MemoryKind;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
@@ -18,7 +19,7 @@ use thalweg_replica::partition::EpochCheck;
 use thalweg_replica::replication::log_start::delete_records;
 use thalweg_replica::replication::served_end::{ServedEnd, await_commits};
 use thalweg_replica::shards::share_partitions::{Hosted, joined};
-use thalweg_replica::shards::{Coordinators, Hosted as HostedShard};
+use thalweg_replica::shards::{Coordinators, Hosted as HostedShard, drive};
 use uuid::Uuid;
 
 use super::shards::Kind;
@@ -37,7 +38,9 @@ impl Kind for ShareStateShard {
             prune_interval_ms: core.shared.config.share.prune_interval_ms,
             batch_size_max_bytes: core.batch_size_max_bytes(group),
         };
-        Self::new(config).with_memory(Arc::clone(&core.shared.state_memory))
+        let mut shard = Self::new(config).with_memory(Arc::clone(&core.shared.state_memory));
+        shard.set_image(&core.image());
+        shard
     }
 
     fn run(core: &Core, hosted: &Rc<HostedShard<Self>>, Errand::DeleteBefore(offset): Errand) {
@@ -278,6 +281,19 @@ impl Core {
         let wanted =
             |hosted: &Hosted| hosted.key.group == *share_group && topic.is_none_or(|id| hosted.key.topic == id);
         self.coordination.shares.remove(ErrorCode::NotLeaderOrFollower, wanted);
+    }
+
+    /// Passes a new image to the share state shards, and evicts the share-partitions that have forked since `before`.
+    pub(crate) fn show_image_to_shares(&self, before: &ClusterImage, image: &Arc<ClusterImage>) {
+        for hosted in self.coordination.share_states.all() {
+            drive::show_forks(self, &hosted, image);
+        }
+
+        if image.last_fork().0 > before.version {
+            let has_forked =
+                |hosted: &Hosted| hosted.key.forks(image).is_some_and(|forks| forks.last_number().0 > before.version);
+            self.coordination.shares.remove(ErrorCode::NotLeaderOrFollower, has_forked);
+        }
     }
 
     /// Deletes the share state of a deleted topic.

@@ -26,6 +26,7 @@ impl Core {
     /// Runs an operation on a share-partition's state coordinator. A read returns the state. All operations are
     /// idempotent, so they are retried while the coordinator moves or loads.
     pub(crate) async fn share_state(&self, key: &StateKey, ask: Ask) -> Result<Option<KeptState>, ErrorCode> {
+        let ask = ask.after_forks(key, &self.image());
         let mut result = self.try_share_state(key, ask.clone()).await;
         for _ in 1..ATTEMPTS_MAX {
             let moves = matches!(

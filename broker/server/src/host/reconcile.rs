@@ -67,6 +67,7 @@ impl Core {
         }
         self.register_if_absent(image);
         self.show_image_to_groups(image);
+        self.show_image_to_shares(before, image);
         self.view.dropped_version.set(image.version);
         self.view.dropped.raise();
         // Only a deletion or a recovery calls for a question to all cores.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use thalweg_client::consumer::Cursor;
 use thalweg_client::fetch::Position;
 use thalweg_client::group::{Commit, Participant};
+use thalweg_messages::relay::NO_OFFSET;
 
 use super::instance::{Instance, Standing, State};
 use super::{Place, Positions, by_topic};
@@ -183,19 +184,27 @@ impl State {
         Ok(())
     }
 
-    /// Leaves out the partitions in which an operator or another consumer has committed meanwhile. A commit between
-    /// the read and the write is still overwritten, since OffsetCommit has no condition.
+    /// Leaves out the partitions in which an operator or another consumer has committed meanwhile. The commit's
+    /// condition covers the time after the read.
     async fn commit_unless_changed(&mut self, mut positions: Positions) -> Result<()> {
         if positions.is_empty() {
             return Ok(());
         }
         let places: Vec<_> = positions.keys().cloned().collect();
-        let mut changed = committed_positions(&self.participant()?, &places).await?;
+        let participant = self.participant()?;
+        let stored = committed_positions(&participant, &places).await?;
+        let mut changed = stored.clone();
         changed.retain(|place, stored| self.commits.known.get(place).is_none_or(|known| known.offset != stored.offset));
-
         positions.retain(|place, _| !changed.contains_key(place));
         self.note_stored(changed);
-        self.commit(positions).await
+
+        let commit_at = |(place, position): (&Place, &Position)| Commit {
+            replaces: Some(stored.get(place).map_or(NO_OFFSET, |stored| stored.offset)),
+            ..Commit::new(&place.topic, place.partition, *position)
+        };
+        participant.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
+        self.note_stored(positions);
+        Ok(())
     }
 
     /// Renews the stored offsets, which may be an operator's or a successor's.

@@ -259,7 +259,13 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
     let read = |entry: Entry| -> Result<Commit> {
         let partition = entry.place()?.partition;
         let position = Position { offset: entry.offset_from(-1)? + 1, epoch: None };
-        Ok(Commit { topic: entry.topic, partition, position, metadata: entry.metadata.unwrap_or_default() })
+        Ok(Commit {
+            topic: entry.topic,
+            partition,
+            position,
+            metadata: entry.metadata.unwrap_or_default(),
+            replaces: None,
+        })
     };
     let given = call
         .json::<Request>()?

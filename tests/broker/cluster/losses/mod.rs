@@ -9,5 +9,6 @@ mod hanging_drive;
 mod last_resort;
 mod lost_lines;
 mod lost_majority;
+mod running_groups;
 mod truncation;
 pub(super) mod wiped;

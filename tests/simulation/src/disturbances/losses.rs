@@ -48,6 +48,27 @@ impl Run {
         self.machines[at].down_until = self.steps + self.below(ABSENCE_STEPS_MAX / 2);
     }
 
+    /// Replaces the disk of the host that has a partition's only replica, and lets the partition begin anew there.
+    pub(crate) fn recover_without_replica(&mut self, group: GroupId, at: usize) -> Verdict {
+        self.calm_rounds(10)?;
+        self.end_process(at, true)?;
+        self.replace_disk(at);
+        self.end_faults();
+
+        let (node, directory) = (self.machines[at].node.0, self.machines[at].directory);
+        self.until("the partition is not recovered", |run| {
+            let image = run.model.image();
+            let has_forked = image.partition_of_group(group).is_some_and(|info| !info.forks.is_empty());
+            let is_back = image.brokers.get(&node).is_some_and(|broker| broker.directory_id == directory);
+            let has_begun = image.partition_of_group(group).is_some_and(|info| info.recovery.incarnation.0 > 0);
+            if let Some(core) = run.leader(GROUP).filter(|_| is_back && !has_begun) {
+                let host = core.clone();
+                core.spawn(async move { _ = recovery::recover(&host, group, Some(node), RECOVERY_TIME_MAX).await });
+            }
+            Ok(has_forked)
+        })
+    }
+
     /// Creates a partition whose only replica is on a host that is down, and will return with another disk.
     pub(crate) fn create_topic_on_wiped_host(&mut self) -> Verdict {
         let Some(leader) = self.leader(GROUP) else { return Ok(()) };

@@ -73,6 +73,7 @@ impl Fault {
         match self {
             Self::LeftDamaged => usual.opening(openings::dead_drive),
             Self::ForgottenLog => usual.opening(openings::election_after_a_lost_log),
+            Self::UnfollowedForks => usual.opening(openings::recovery_beneath_a_group),
             Self::KeptLeaders => usual.opening(openings::full_leader),
             Self::LateWrites => usual.opening(openings::late_writes),
             Self::MajorityReceipts => usual.opening(openings::batch_in_one_follower),

@@ -17,6 +17,7 @@ use crate::machine::Room;
 use crate::model::Verdict;
 use crate::operator::{Cleanup, INTERNAL, cached};
 use crate::run::{HOSTS, Run, current_history};
+use crate::seen::Count;
 
 pub(super) type Opening = fn(&mut Run) -> Verdict;
 
@@ -162,6 +163,23 @@ pub(super) fn topic_on_a_wiped_host(run: &mut Run) -> Verdict {
     run.calm_rounds(ELECTION_ROUNDS)?;
     run.create_topic_on_wiped_host()?;
     run.calm_rounds(10)
+}
+
+/// A group has read a partition whose only replica is then lost.
+pub(super) fn recovery_beneath_a_group(run: &mut Run) -> Verdict {
+    let mut subject = Subject::create(run, &[HOSTS[HOST].0], Cleanup::Never.configs(SEGMENT_BYTES))?;
+    run.hazards.loses_majorities = true;
+    for _ in 0..WRITE_ROUNDS {
+        subject.produce(run)?;
+        run.step_resumer()?;
+        run.calm_round()?;
+    }
+
+    run.recover_without_replica(subject.group, HOST)?;
+    run.until("no group is lowered", |run| {
+        run.step_resumer()?;
+        Ok(run.model.seen.get(Count::LoweredGroups) > 0)
+    })
 }
 
 pub(super) fn migration_without_room(run: &mut Run) -> Verdict {

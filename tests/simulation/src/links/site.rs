@@ -48,6 +48,7 @@ pub(super) struct Threads(Vec<Node<SimSite>>);
 
 impl Threads {
     pub(super) fn new(site: &SimSite) -> Self {
+        site.cores.iter().for_each(|core| core.shards.ignores_forks.set(site.wire.fault == LinkFault::GroupsStayAhead));
         Self(Share::first_of(site.cores.len()).all().map(|share| Node::new(site.clone(), share)).collect())
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use thalweg_model::config::group::GroupBounds;
-use thalweg_model::metadata::{ClusterImage, Topic};
+use thalweg_model::metadata::{ClusterImage, ForkNumber, Topic};
 use thalweg_protocol::StrBytes;
 use uuid::Uuid;
 
@@ -16,6 +16,7 @@ use super::hash::TopicsHash;
 pub(crate) struct Cluster {
     image: Arc<ClusterImage>,
     bounds: GroupBounds,
+    last_fork: ForkNumber,
 }
 
 impl fmt::Debug for Cluster {
@@ -26,11 +27,19 @@ impl fmt::Debug for Cluster {
 
 impl Cluster {
     pub(crate) fn new(image: Arc<ClusterImage>, bounds: GroupBounds) -> Self {
-        Self { image, bounds }
+        Self { last_fork: image.last_fork(), image, bounds }
+    }
+
+    pub(crate) const fn last_fork(&self) -> ForkNumber {
+        self.last_fork
     }
 
     pub(crate) fn image(&self) -> Arc<ClusterImage> {
         Arc::clone(&self.image)
+    }
+
+    pub(crate) fn version(&self) -> u64 {
+        self.image.version
     }
 
     /// Increases whenever a topic is created, expanded or deleted.

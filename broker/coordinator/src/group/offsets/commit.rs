@@ -1,6 +1,6 @@
 //! OffsetCommit, from group members and from standalone consumers and tools.
 
-use thalweg_messages::relay::RENEWING_MEMBER;
+use thalweg_messages::relay::{EXPECTED_OFFSET_TAG, NO_OFFSET};
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
@@ -53,9 +53,7 @@ impl GroupShard {
             return Err(ErrorCode::InvalidGroupId);
         }
         self.check_serving()?;
-        if request.member_id.as_str() != RENEWING_MEMBER {
-            self.check_not_fenced(&request.group_id, &request.member_id, request.generation_id_or_member_epoch)?;
-        }
+        self.check_not_fenced(&request.group_id, &request.member_id, request.generation_id_or_member_epoch)?;
         self.group_for_commit(request, caller.version)?;
         let (group, cx) = self.group_and_context(&request.group_id);
         let group = group.ok_or(ErrorCode::UnknownMemberId)?;
@@ -63,12 +61,7 @@ impl GroupShard {
         if matches!(group.state(), GroupState::Stable | GroupState::PreparingRebalance) {
             group.keep_session(&request.member_id, cx);
         }
-        if request.member_id.as_str() == RENEWING_MEMBER {
-            let unchanged = group.unchanged_part_of(request);
-            group.commit(&unchanged, caller, cx);
-        } else {
-            group.commit(request, caller, cx);
-        }
+        group.commit(request, caller, cx);
         Ok(())
     }
 
@@ -90,20 +83,13 @@ impl GroupShard {
 }
 
 impl Group {
-    /// A renewal must not undo a commit that its sender has not seen, such as a reset.
-    fn unchanged_part_of(&self, renewal: &OffsetCommitRequest) -> OffsetCommitRequest {
-        let mut unchanged = renewal.clone();
-        for topic in &mut unchanged.topics {
-            let name = &topic.name.0;
-            topic.partitions.retain(|partition| {
-                let index = partition.partition_index;
-                let is_changing =
-                    self.offsets_in_flight.contains_key(&(name.clone(), index)) || self.pending.has(name, index);
-                let stored = self.offsets.of(name, index).map(|stored| stored.offset);
-                !is_changing && stored == Some(partition.committed_offset)
-            });
-        }
-        unchanged
+    /// Whether the commit has a condition, and would undo another commit that its sender has not seen.
+    fn has_changed(&self, topic: &StrBytes, partition: &OffsetCommitRequestPartition) -> bool {
+        let Some(expected) = expected_offset(partition) else { return false };
+        let index = partition.partition_index;
+        let is_changing =
+            self.offsets_in_flight.contains_key(&(topic.clone(), index)) || self.pending.has(topic, index);
+        is_changing || self.offsets.of(topic, index).map_or(NO_OFFSET, |stored| stored.offset) != expected
     }
 
     /// Kafka's `ClassicGroup.validateOffsetCommit`.
@@ -142,6 +128,11 @@ impl Group {
         for topic in &request.topics {
             response.topics.push(self.commit_topic(topic, expires_at, &mut changes, cx));
         }
+        for change in &mut changes {
+            if let Change::Offset { key, value: Some(value) } = change {
+                cx.lower_if_stale(request.generation_id_or_member_epoch, key, value);
+            }
+        }
         if changes.is_empty() {
             cx.reply(caller.token, response);
         } else {
@@ -165,6 +156,7 @@ impl Group {
                 partition.committed_metadata.as_deref(),
                 cx,
             ) {
+                Ok(()) if self.has_changed(&name, partition) => 0,
                 Ok(()) => {
                     let key =
                         OffsetKey { group: self.id.clone(), topic: name.clone(), partition: partition.partition_index };
@@ -246,6 +238,11 @@ impl Group {
             }
         }
     }
+}
+
+fn expected_offset(partition: &OffsetCommitRequestPartition) -> Option<i64> {
+    let field = partition.unknown_tagged_fields.get(&EXPECTED_OFFSET_TAG)?;
+    <[u8; 8]>::try_from(&**field).ok().map(i64::from_be_bytes)
 }
 
 fn committed(

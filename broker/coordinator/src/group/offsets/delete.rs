@@ -68,7 +68,7 @@ impl GroupShard {
     /// Removes a deleted topic from all committed offsets and share groups. A new topic may already have its name.
     pub fn topic_deleted(&mut self, topic: &StrBytes, id: Uuid, now: Now) -> Vec<Effect> {
         self.begin(now);
-        if self.check_serving().is_ok() {
+        if self.phase.check_serving().is_ok() {
             for group in self.groups.values_mut().filter(|group| !group.is(GroupState::Dead)) {
                 let mut gone = group.known_offsets_of(topic);
                 gone.retain(|(_, index)| !group.has_offset_of_another(topic, *index, id));

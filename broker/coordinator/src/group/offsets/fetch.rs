@@ -99,7 +99,8 @@ impl GroupShard {
             let id = fetch.request.group_id.clone();
             OffsetFetchResponseGroup::default().with_group_id(id).with_error_code(error.code())
         };
-        let response = match error {
+        // A fork may have become known while the fetch was parked.
+        let response = match error.or(self.check_serving().err()) {
             Some(error) => failed(error),
             None => match self.check_fetch(&fetch.request) {
                 Ok(()) => self.fetch_group(&fetch),

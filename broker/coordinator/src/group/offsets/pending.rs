@@ -5,8 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::{ProducerId, StrBytes};
+use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
 
+use super::Offsets;
+use crate::group::append::Transaction;
 use crate::group::classic::{CommittedOffset, Group};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
@@ -22,7 +24,19 @@ type OfTransaction = BTreeMap<(StrBytes, i32), (CommittedOffset, LogOrder)>;
 #[derive(Debug, Default)]
 pub(crate) struct PendingOffsets {
     by_producer: BTreeMap<ProducerId, OfTransaction>,
+    /// The epoch of each producer in `by_producer`.
+    epochs: BTreeMap<ProducerId, ProducerEpoch>,
     size_bytes: usize,
+}
+
+/// An offset that takes effect if its transaction commits.
+pub(crate) struct PendingOffset<'a> {
+    pub(crate) producer: ProducerId,
+    pub(crate) epoch: ProducerEpoch,
+    pub(crate) topic: &'a StrBytes,
+    pub(crate) partition: i32,
+    pub(crate) value: &'a CommittedOffset,
+    order: LogOrder,
 }
 
 /// The minimum cost of a transaction, because a B-tree node has space for eleven entries.
@@ -57,9 +71,24 @@ impl PendingOffsets {
         self.size_bytes
     }
 
-    fn put(&mut self, producer: ProducerId, key: &OffsetKey, value: CommittedOffset, order: LogOrder) {
-        let Self { by_producer, size_bytes } = self;
-        let of_transaction = by_producer.entry(producer).or_insert_with(|| {
+    /// Those that no later commit in `stored` supersedes, in the order of the log.
+    pub(crate) fn not_superseded(&self, stored: &Offsets) -> Vec<PendingOffset<'_>> {
+        let mut found = Vec::new();
+        for ((&producer, offsets), &epoch) in self.by_producer.iter().zip(self.epochs.values()) {
+            for ((topic, partition), (value, order)) in offsets {
+                if stored.of(topic, *partition).is_none_or(|known| known.order < *order) {
+                    found.push(PendingOffset { producer, epoch, topic, partition: *partition, value, order: *order });
+                }
+            }
+        }
+        found.sort_by_key(|pending| pending.order);
+        found
+    }
+
+    fn put(&mut self, transaction: Transaction, key: &OffsetKey, value: CommittedOffset, order: LogOrder) {
+        let Self { by_producer, epochs, size_bytes } = self;
+        epochs.insert(transaction.producer, transaction.epoch);
+        let of_transaction = by_producer.entry(transaction.producer).or_insert_with(|| {
             *size_bytes += TRANSACTION_BYTES;
             OfTransaction::new()
         });
@@ -72,13 +101,14 @@ impl PendingOffsets {
     /// Removes the offset from all open transactions.
     pub(crate) fn remove(&mut self, key: &OffsetKey) {
         let gone = (key.topic.clone(), key.partition);
-        let Self { by_producer, size_bytes } = self;
-        by_producer.retain(|_, offsets| {
+        let Self { by_producer, epochs, size_bytes } = self;
+        by_producer.retain(|producer, offsets| {
             if let Some((offset, _)) = offsets.remove(&gone) {
                 *size_bytes -= size_of_offset(&key.topic, &offset);
             }
             if offsets.is_empty() {
                 *size_bytes -= TRANSACTION_BYTES;
+                epochs.remove(producer);
             }
             !offsets.is_empty()
         });
@@ -86,6 +116,7 @@ impl PendingOffsets {
 
     fn take(&mut self, producer: ProducerId) -> OfTransaction {
         let Some(taken) = self.by_producer.remove(&producer) else { return OfTransaction::new() };
+        self.epochs.remove(&producer);
         let of_offsets = taken.iter().map(|((topic, _), (offset, _))| size_of_offset(topic, offset));
         self.size_bytes -= TRANSACTION_BYTES + of_offsets.sum::<usize>();
         taken
@@ -109,15 +140,15 @@ impl GroupShard {
     /// Holds a durable transactional offset until its marker.
     pub(crate) fn hold_offset(
         &mut self,
-        producer: ProducerId,
+        transaction: Transaction,
         key: &OffsetKey,
         value: CommittedOffset,
         order: LogOrder,
     ) {
         let group = self.create_group(&key.group);
-        group.pending.put(producer, key, value, order);
+        group.pending.put(transaction, key, value, order);
         let id = group.id.clone();
-        self.transactions.entry(producer).or_default().insert(id);
+        self.transactions.entry(transaction.producer).or_default().insert(id);
     }
 
     /// Applies or discards a transaction's offsets once its marker is durable.

@@ -136,12 +136,27 @@ impl Group {
             cx.reply(caller.token, response);
             return;
         }
-        for (key, _) in &changes {
-            *self.offsets_in_flight.entry((key.topic.clone(), key.partition)).or_default() += 1;
+        for (key, value) in &mut changes {
+            cx.lower_if_stale(request.generation_id_or_member_epoch, key, value);
         }
-        let hold = |(key, value)| Change::HeldOffset { producer: transaction.producer, key, value };
-        let changes = changes.into_iter().map(hold).collect();
-        cx.append_in_transaction(changes, transaction, Completion::Reply(caller.token.with(response)));
+        let changes = changes.into_iter().map(|(key, value)| Change::HeldOffset { transaction, key, value }).collect();
+        self.write_in_transaction(changes, transaction, Completion::Reply(caller.token.with(response)), cx);
+    }
+
+    /// Like [`Self::write`], within a transaction.
+    pub(crate) fn write_in_transaction(
+        &mut self,
+        changes: Vec<Change>,
+        transaction: Transaction,
+        completion: Completion,
+        cx: &mut Context,
+    ) {
+        for change in &changes {
+            if let Change::HeldOffset { key, .. } = change {
+                *self.offsets_in_flight.entry((key.topic.clone(), key.partition)).or_default() += 1;
+            }
+        }
+        cx.append_in_transaction(changes, transaction, completion);
     }
 
     fn commit_topic_in_transaction(

@@ -163,7 +163,7 @@ impl GroupShard {
         change: impl FnOnce(&mut KeptTopics),
     ) -> Vec<Effect> {
         self.begin(now);
-        match self.kept_changed(group, create, change) {
+        match self.check_serving().map_err(Refusal::from).and_then(|()| self.kept_changed(group, create, change)) {
             Ok(opened) => self.commit_draft(group, opened, caller.token.with(ErrorCode::None.code())),
             Err(refusal) => self.cx.reply(caller.token, refusal.code.code()),
         }
@@ -171,7 +171,6 @@ impl GroupShard {
     }
 
     fn kept_changed(&self, group: &str, create: bool, change: impl FnOnce(&mut KeptTopics)) -> Result<Opened, Refusal> {
-        self.check_serving()?;
         let mut opened = self.open_share_group(group, create)?;
         let before = opened.draft.group.kept.clone().unwrap_or_default();
         let mut after = KeptTopics::clone(&before);

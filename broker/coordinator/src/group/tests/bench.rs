@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use thalweg_messages::relay::EXPECTED_OFFSET_TAG;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -27,7 +28,9 @@ use super::consumer::subscription_with;
 use super::print::Names;
 use super::script::Command;
 use crate::Now;
-use crate::group::{AppendToken, Caller, Effect, Errand, ErrorCode, GroupConfig, GroupShard, ReplyToken};
+use crate::group::{
+    AppendToken, Caller, Effect, Errand, ErrorCode, GroupConfig, GroupReset, GroupShard, ReplyToken, TopicReset,
+};
 
 pub(super) struct Bench {
     pub(super) shard: GroupShard,
@@ -105,6 +108,10 @@ impl Bench {
             "unload" => {
                 let effects = self.shard.unload();
                 self.act(effects, &mut out);
+            }
+            "fork" => {
+                crate::script::fork(&mut self.image, command.text("topic", "t"), command.number("offset", 0));
+                self.shard.set_image(Arc::new(self.image.clone()));
             }
             "list" => self.list(command, &mut out),
             "topics" => self.topics(command),
@@ -294,6 +301,10 @@ impl Bench {
                 let (request, caller) = (self.commit(command), self.caller(command, 9));
                 self.shard.commit(&request, &caller, now)
             }
+            "reset" => {
+                let (reset, caller) = (self.reset(command), self.caller(command, 0));
+                self.shard.reset(&reset, caller.token, now)
+            }
             "txn-commit" => {
                 let (request, caller) = (self.commit_in_transaction(command), self.caller(command, 5));
                 self.shard.commit_in_transaction(&request, None, &caller, now)
@@ -400,14 +411,36 @@ impl Bench {
         request.with_members(pairs(command.text("members", "")).into_iter().map(identity).collect())
     }
 
-    /// `offsets=0:5,1:6` of one topic.
+    /// `id=N` names a topic that does not exist.
+    fn reset(&self, command: &Command) -> GroupReset {
+        let name = command.text("topic", "t").to_owned();
+        let id = match command.get("id") {
+            Some(id) => uuid::Uuid::from_u128(id.parse().unwrap()),
+            None => self.image.topic(&name).unwrap().id,
+        };
+        let position = |(index, offset): (&str, &str)| {
+            (index.parse().unwrap(), serde_json::from_str(&format!(r#"{{"offset":{offset}}}"#)).unwrap())
+        };
+        let offsets = pairs(command.text("offsets", "")).into_iter().map(position).collect();
+        let mut reset =
+            GroupReset::new(&self.image, command.text("group", "g"), command.get("share").is_some(), &[].into());
+        reset.topics.push(TopicReset { name, id, offsets });
+        reset
+    }
+
+    /// `offsets=0:5,1:6` of one topic. With `if=N`, each replaces only that offset.
     fn commit(&self, command: &Command) -> OffsetCommitRequest {
         let partition = |(index, offset): (&str, &str)| {
-            OffsetCommitRequestPartition::default()
-                .with_partition_index(index.parse().unwrap())
-                .with_committed_offset(offset.parse().unwrap())
-                .with_committed_leader_epoch(command.number("epoch", -1))
-                .with_committed_metadata(command.get("metadata").map(string))
+            let expected = command.get("if").map(|offset| offset.parse::<i64>().unwrap().to_be_bytes());
+            let condition = expected.map(|offset| (EXPECTED_OFFSET_TAG, Bytes::copy_from_slice(&offset)));
+            OffsetCommitRequestPartition {
+                unknown_tagged_fields: condition.into_iter().collect(),
+                ..Default::default()
+            }
+            .with_partition_index(index.parse().unwrap())
+            .with_committed_offset(offset.parse().unwrap())
+            .with_committed_leader_epoch(command.number("epoch", -1))
+            .with_committed_metadata(command.get("metadata").map(string))
         };
         let topic = OffsetCommitRequestTopic::default()
             .with_name(TopicName(string(command.text("topic", "t"))))

@@ -97,7 +97,7 @@ fn records_of_kafkas_consumer_groups_come_out_of_what_was_read_again() {
                     Record::Other(4) if value.is_none() => continue,
                     // Share groups and streams groups are in these partitions, too.
                     Record::Modern(_, Kind::Share, _) | Record::Streams(..) => continue,
-                    Record::Fenced(..) => panic!("Kafka has no such record"),
+                    Record::Fenced(..) | Record::Followed(_) => panic!("Kafka has no such record"),
                     Record::Other(version) => panic!("a key of version {version}"),
                 };
                 *seen.entry(kind).or_default() += 1;

@@ -223,6 +223,7 @@ impl Names {
             }
             Record::Streams(group, record) => format!("streams {group} {}", self.streams_record(record)),
             Record::Fenced(group, is_fenced) => format!("fence {group}{}", if *is_fenced { "" } else { " gone" }),
+            Record::Followed(_) => "followed".to_owned(),
             Record::Other(version) => format!("other {version}"),
         }
     }

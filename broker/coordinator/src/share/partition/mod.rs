@@ -63,6 +63,11 @@ pub struct StateBatch {
 }
 
 impl StateBatch {
+    /// Whether its records are acknowledged or archived.
+    pub(crate) const fn is_complete(&self) -> bool {
+        matches!(self.state, 2 | 4)
+    }
+
     /// Appends this batch to `batches`, or extends the last one if it is adjacent and has the same state and count.
     pub(crate) fn join(self, batches: &mut Vec<Self>) {
         match batches.last_mut() {

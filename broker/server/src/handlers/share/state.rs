@@ -76,6 +76,7 @@ fn is_sound(ask: &Ask) -> bool {
         }
         Ask::BeginAt { start_offset, .. } => *start_offset >= 0,
         Ask::Read { .. } | Ask::Begin | Ask::Delete => true,
+        Ask::AfterFork { ask, .. } => is_sound(ask),
     }
 }
 
