@@ -49,7 +49,7 @@ pub const ACTIONS: &[&str] = &[
     "link.create", "link.alter", "link.delete", "link.promote", "link.cancel", "link.failover", "link.failback",
     "link.resume", "link.fence", "link.unfence", "link.drill",
     "backup.create", "backup.delete", "backup.forget_cluster", "backup.reset_store", "cluster.restore", "topic.restore",
-    "backup.claim_folder", "backup.cancel_job",
+    "backup.claim_folder", "backup.expire_unnamed", "backup.cancel_job",
     "schema.register", "schema.delete", "schema.set_config", "schema.delete_config", "schema.set_mode",
     "schema.delete_mode", "schema.delete_context", "schema.associate", "schema.dissociate",
     "connector.pause", "connector.resume", "connector.restart",

@@ -76,6 +76,8 @@ pub enum Job {
     Reset,
     /// Declares that no other copy of this cluster uses its folder.
     Claim,
+    /// Lets unnamed objects expire again after a recovery or a claim.
+    ExpireUnnamed,
 }
 
 /// A backup, or the newest cut that fits.
@@ -93,7 +95,7 @@ pub struct Source {
     /// A cut fits although the store lacks some of its objects.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_loss: bool,
-    /// The losses that a restore may have. They never make it prefer an incomplete cut to a whole one.
+    /// The losses that a restore may have. They never change which cut it takes.
     #[serde(default, skip_serializing_if = "Consent::is_empty")]
     pub consent: Consent,
 }

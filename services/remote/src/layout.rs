@@ -52,9 +52,18 @@ pub(crate) fn mark_path(owner: u64) -> String {
     format!("{}/cluster", folder_name(owner))
 }
 
+pub(crate) fn is_mark(path: &str) -> bool {
+    path.split_once('/').is_some_and(|(_, name)| name == "cluster")
+}
+
 /// Exists once an operator has declared that cluster dead.
 pub(crate) fn forgotten_path(owner: u64) -> String {
     format!("{}/forgotten", folder_name(owner))
+}
+
+/// Names the last recovery and claim whose unnamed objects an operator has given up.
+pub(crate) fn reviewed_path(owner: u64) -> String {
+    format!("{}/reviewed", folder_name(owner))
 }
 
 impl File {

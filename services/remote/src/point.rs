@@ -1,6 +1,6 @@
 //! The files that list remote segments: cuts, backups, seeds and nodes' catalogs (`docs/formats/remote.md`). Sans-IO.
 
-mod stale;
+mod partial;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher as _};
@@ -15,7 +15,8 @@ use thalweg_raft_types::remote::{Extent, ObjectId, SegmentList, Span};
 use thalweg_storage::object::{Keys, ObjectError};
 use uuid::Uuid;
 
-pub(crate) use self::stale::{Mark, Stale, Ties};
+use self::partial::EarlierTies;
+pub(crate) use self::partial::{Part, Split, Stale};
 use crate::lead::collect::{Lineage, Recorded};
 use crate::surroundings::Surroundings;
 
@@ -61,12 +62,13 @@ pub(crate) struct Point {
     pub(crate) lineage: Lineage,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) surroundings: Option<Surroundings>,
-    /// The partitions of `__consumer_offsets` whose groups have the offsets of an earlier cut.
+    /// The partitions of `__consumer_offsets` whose groups have earlier offsets, or none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) stale_offsets: BTreeMap<usize, Stale>,
-    #[serde(default, skip_serializing_if = "Ties::is_empty")]
-    pub(crate) ties: Ties,
-    /// Another copy of the cluster had a sign of life in the folder, so the cuts around this one may be from either.
+    /// Only read, and empty once the file is open.
+    #[serde(default, skip_serializing)]
+    pub(crate) ties: EarlierTies,
+    /// Another copy of the cluster was taking cuts too, so the cuts around this one may be from either.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_rival: bool,
     /// The producers' last commits whose records are all in the cut, oldest first.
@@ -86,6 +88,11 @@ pub(crate) struct SavedTopic {
     /// The topic has `thalweg.backup.enable=false`, so its partitions are no copies. Never set in version 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_left_out: bool,
+    /// It has that setting, but is tiered. The cut has its records if it can, and is whole without them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_excluded: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) may_split: Option<Split>,
     /// A restore has made the topic. Never set in version 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restored: bool,
@@ -228,6 +235,7 @@ impl Point {
         let mut data = &*content;
         let mut point: Self = decode_head(&mut data)?;
         decode_lists(&mut data, point.topics.iter_mut().flat_map(|topic| &mut topic.partitions))?;
+        point.adopt_earlier_ties();
         Ok(point)
     }
 
@@ -301,35 +309,35 @@ mod tests {
     }
 
     #[test]
-    fn the_second_version_has_ids_stale_partitions_and_ties() {
+    fn the_second_version_has_ids_stale_partitions_and_splits() {
         let mut point = point();
-        point.ties.marks.insert(4, Mark { incarnation: 0, offset: 8 });
         let topic = point.topics.first_mut().unwrap();
         topic.id = Some(Uuid::from_u128(1));
+        topic.may_split = Some(Split::NoLinkCuts);
         topic.partitions.first_mut().unwrap().stale = Some(Stale { as_of_ms: Some(2), reason: "why".to_owned() });
 
         let file = point.seal(&Keys::default(), ObjectId::default()).concat();
         let text = String::from_utf8_lossy(&file);
-        assert!(text.contains(r#""name":"orders","id":"00000000-0000-0000-0000-000000000001","#));
+        assert!(text.contains(r#""id":"00000000-0000-0000-0000-000000000001","may_split":"no_link_cuts","#));
         assert!(text.contains(r#""stale":{"as_of_ms":2,"reason":"why"}"#));
-        assert!(text.contains(r#""ties":{"marks":{"4":{"incarnation":0,"offset":8}},"sets":[],"troubled":[]}"#));
         assert!(file.ends_with(b"\x02\0THALWEGP"));
 
         let opened = Point::open(&Keys::default(), &file).unwrap();
-        assert_eq!(opened.stale_remarks(), ["orders-0 is stale by 1 s: why"]);
+        assert_eq!(opened.lacks(), ["orders-0 is stale by 1 s: why"]);
     }
 
     #[test]
-    fn a_partition_that_no_cut_has_ages_too() {
-        let oldest_ms = |as_of_ms, stale_since_ms| {
-            let mut point = point();
-            let partition = point.topics.first_mut().unwrap().partitions.first_mut().unwrap();
-            partition.stale = Some(Stale { as_of_ms, reason: String::new() });
-            point.oldest_ms(stale_since_ms)
-        };
-        assert_eq!(oldest_ms(Some(3), Some(1)), 3);
-        assert_eq!(oldest_ms(None, None), 5);
-        assert_eq!(oldest_ms(None, Some(1)), 1);
+    fn a_cut_with_carried_partitions_and_ties_keeps_its_records() {
+        let head = r#"{"cluster":"east","taken_ms":5000,"features":{},"records":[],"groups":{},"topics":[
+            {"name":"orders","is_partial":true,"configs":{},"replication_factor":1,"partitions":[
+                {"start":0,"end":9,"epochs":[],"stale":{"as_of_ms":2000,"reason":"why"}}]}],
+            "ties":{"marks":{"4":{"incarnation":0,"offset":8}},"sets":[[4,5]],"troubled":[5]}}"#;
+        let mut point: Point = serde_json::from_str(head).unwrap();
+        point.adopt_earlier_ties();
+
+        assert_eq!(point.partitions().next().unwrap().end, 9);
+        assert_eq!(point.lacks(), ["orders-0 is stale by 3 s: why"]);
+        assert_eq!(point.topics.first().unwrap().may_split, Some(Split::NoUploads));
     }
 
     #[test]

@@ -36,8 +36,8 @@ pub enum PlantedBug {
     UncheckedRestores,
     /// One unavailable partition fails the whole cut.
     AllOrNothingCuts,
-    /// A cut carries an unavailable partition forward without those that transactions tie to it.
-    UntiedPartitions,
+    /// A cut does not say which partitions it lacks.
+    UnnamedLacks,
 }
 
 thread_local! {

@@ -68,6 +68,10 @@ fn an_older_copy_of_the_drive_deletes_nothing_until_it_claims_the_folder() {
     assert_eq!(count_existing(&later), later.len());
 
     copied.run(DELETE_UNNAMED);
+    copied.says("remote status", "thalweg remote expire-unnamed");
+    assert_eq!(count_existing(&later), later.len());
+
+    copied.run("remote expire-unnamed");
     becomes(0, || count_existing(&later));
     assert_eq!(copied.read("orders", 0), values(30..60));
 }

@@ -1,4 +1,4 @@
-//! A cut is one moment, and one partition's trouble stops only those that are tied to it (ADR 0055).
+//! A cut is one moment, and is whole or says what it lacks (ADR 0055, ADR 0080).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -157,9 +157,9 @@ fn a_backup_waits_for_a_links_first_cut() {
 }
 
 #[test]
-fn an_offline_partition_is_carried_forward_with_those_that_are_tied_to_it() {
+fn a_restore_of_a_partial_cut_stops_and_offers_the_last_whole_one() {
     let dir = scratch_dir();
-    let (mut cluster, old) = three_with(in_dir(dir.path()));
+    let (mut cluster, old) = three_with(in_dir(dir.path()).settings(&["thalweg.remote.cut.retention.ms=0"]));
     cluster.nodes.iter().for_each(|node| node.await_brokers(3));
     old.run("topic create credits orders");
     create_on(&old, "debits", &[3]);
@@ -181,15 +181,20 @@ fn an_offline_partition_is_carried_forward_with_those_that_are_tied_to_it() {
     becomes((2, 1), || (old.read("credits", 0).len(), old.read("orders", 0).len()));
     await_cut(&old);
     await_cut(&old);
-    (1..=2).for_each(|node| cluster.get(node).await_metric(STALE_PARTITIONS, 3));
+    (1..=2).for_each(|node| cluster.get(node).await_metric(STALE_PARTITIONS, 1));
+    old.says("remote status --json", "credits, debits, orders: its transactions may include");
+    old.refuses("backup verify", "debits-0 is stale and empty");
+    old.run("topic restore orders --as saved");
+    assert_eq!(old.read("saved", 0), ["order"]);
 
     let (_node, site) = one_with(in_dir(dir.path()));
-    old.refuses("backup verify", "is stale");
-    site.refuses("cluster restore --accept-loss", "`--accept missing-offsets,stale-partitions`");
+    let refusal = site.try_run("cluster restore --accept-loss").unwrap_err();
+    assert!(refusal.contains("`--accept stale-partitions,split-transactions`"), "{refusal}");
     assert!(!site.run("topic list").contains("orders"));
-    let said = site.run("cluster restore --accept stale-partitions,missing-offsets");
-    assert!(said.contains("debits-0 is stale") && said.contains("credits-0 is stale"), "{said}");
-    assert_eq!(["debits", "credits", "orders"].map(|topic| site.read(topic, 0)), [["first"], ["first"], ["order"]]);
+
+    let (_, offered) = refusal.split_once("`--at ").unwrap();
+    site.run(&format!("cluster restore --at {}", offered.split('`').next().unwrap()));
+    assert_eq!(["debits", "credits"].map(|topic| site.read(topic, 0)), [["first"], ["first"]]);
     assert_eq!(site.committed("app", "orders"), None);
 
     cluster.node(3).restart();
@@ -240,53 +245,6 @@ fn many_sole_replicas_on_a_hanging_drive_delay_a_cut_once() {
     cluster.get(1).await_metric("thalweg_metadata_leader", 0);
     site.run("config set broker default thalweg.remote.upload.interval.ms=500");
     site.says("remote status --json", &format!("hangs, and holds up {}", drive.path().display()));
-}
-
-#[test]
-#[ignore = "long form: .ci/full remote"]
-fn the_compaction_of_a_coordinators_log_ties_nothing_to_an_offline_partition() {
-    let dir = scratch_dir();
-    let (mut cluster, site) = three_with(in_dir(dir.path()).property("thalweg.remote.upload.interval.ms", 4000));
-    cluster.nodes.iter().for_each(|node| node.await_brokers(3));
-    site.run("topic create orders");
-    create_on(&site, "scratch", &[3]);
-    let shop = site.transactional("shop");
-    transact(&shop, &["orders"], "order", Some(true)).unwrap();
-    site.run("config set topic __transaction_state segment.ms=200 min.cleanable.dirty.ratio=0.01");
-
-    cluster.node(3).stop();
-    await_cut(&site);
-    let is_running = AtomicBool::new(true);
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            for _ in (0..600).take_while(|_| is_running.load(Ordering::SeqCst)) {
-                transact(&shop, &["orders"], "order", Some(true)).unwrap();
-                std::thread::sleep(Duration::from_millis(100));
-            }
-        });
-        (0..2).for_each(|_| await_cut(&site));
-        is_running.store(false, Ordering::SeqCst);
-    });
-    await_cut(&site);
-    cluster.get(1).await_metric(STALE_PARTITIONS, 1);
-}
-
-#[test]
-#[ignore = "long form: .ci/full remote"]
-fn an_earlier_backup_stands_in_for_a_damaged_cut() {
-    let dir = scratch_dir();
-    let (mut cluster, site) = three_with(in_dir(dir.path()).settings(&[NO_CUTS]));
-    cluster.nodes.iter().for_each(|node| node.await_brokers(3));
-    create_on(&site, "orders", &[3]);
-    site.write("orders", &numbers(0..3));
-    site.run("backup create first");
-    site.run("backup create second");
-    becomes(0, || stored(dir.path(), "cuts").len());
-
-    std::fs::write(stored(dir.path(), "backups").into_iter().max().unwrap(), "damaged").unwrap();
-    cluster.node(3).stop();
-    site.refuses("backup create nightly", "orders-0 is stale by");
-    assert_eq!(restore_backup(dir.path()).1.read("orders", 0), numbers(0..3));
 }
 
 #[test]

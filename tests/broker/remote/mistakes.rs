@@ -123,9 +123,11 @@ fn a_lagging_replica_of_the_store_gives_its_newest_whole_cut_and_is_only_read() 
         let plan = json(&site, &format!("cluster restore {consent} --dry-run"));
         assert_eq!(plan["losses"][0]["subject"], "orders-0, offsets 3 to 6", "{plan}");
     }
-    site.refuses("cluster restore", "`--accept removed-records`");
-    let said = site.run("cluster restore --accept removed-records");
-    assert!(said.contains("later cuts are passed over") && said.contains("the source is read-only"), "{said}");
+    let refusal = site.try_run("cluster restore").unwrap_err();
+    assert!(refusal.contains("`--accept removed-records`"), "{refusal}");
+    let (_, offered) = refusal.split_once("`--at ").unwrap();
+    let said = site.run(&format!("cluster restore --at {}", offered.split('`').next().unwrap()));
+    assert!(said.contains("the source is read-only"), "{said}");
 
     site.write("orders", &numbers(3..4));
     node.restart();

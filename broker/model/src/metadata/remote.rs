@@ -41,8 +41,9 @@ pub struct CutNote {
     pub taken_ms: i64,
     /// `None` if only backups take cuts.
     pub interval_ms: Option<u64>,
+    /// Zero for a whole cut.
     pub stale_partitions: usize,
-    /// The date of its stalest part.
+    /// The date of the newest whole cut, or else of the first partial one.
     pub oldest_ms: i64,
 }
 

@@ -180,8 +180,8 @@ metrics! {
         remote_waiting_bytes: Gauge[], "Committed bytes of those partitions that are in no remote segment yet";
         remote_cut_age_seconds: Gauge[], "Age of the newest cut that the cluster can be restored from, or the time without one. Before the first cut, only the controller's leader reports it, and the next";
         remote_cut_interval_seconds: Gauge[], "thalweg.remote.upload.interval.ms";
-        remote_stale_partitions: Gauge[], "Partitions that the newest cut has carried forward from an earlier one";
-        remote_stale_age_seconds: Gauge[], "Age of the oldest of those copies, or the time for which one has been empty, or 0";
+        remote_stale_partitions: Gauge[], "Partitions that the newest cut lacks, or has from an earlier moment. It is 0 for a whole cut";
+        remote_stale_age_seconds: Gauge[], "Age of the newest whole cut while the later ones are partial, or 0";
         remote_problems: Gauge[], "Problems of this node in `thalweg remote status`. A node that lacks the settings of its cluster's store has 1";
         remote_audited_partitions_total: Counter[], "Partitions whose objects this node has checked, after an election and each thalweg.remote.audit.interval.ms";
         remote_unreadable_segments: Gauge[], "Remote segments that this node's audit can neither read nor upload again. It counts about 100 for a partition at most";

@@ -7,7 +7,7 @@ use thalweg_messages::remote::{Report, Source};
 use thalweg_service::cluster::Cluster as _;
 
 use super::restore::inspect::{Depth, Inspector};
-use super::restore::{losses, omissions};
+use super::restore::omissions;
 use super::round::BACKUP_PATIENCE;
 use super::schedule::SCHEDULED;
 use super::{Lead, folders};
@@ -115,8 +115,8 @@ impl<S: Site> Lead<S> {
 
     /// Creation and verification share this verdict, so no verification passes a backup whose creation has failed.
     fn judge_cut(&self, point: &Point, backup: Option<String>, unreadable: Vec<Loss>) -> Report {
-        let faults = unreadable.iter().map(ToString::to_string).chain(point.stale_remarks()).collect();
-        let losses = unreadable.into_iter().chain(losses::of_cut(point)).collect();
+        let faults = unreadable.iter().map(ToString::to_string).chain(point.lacks()).collect();
+        let losses = unreadable.into_iter().chain(point.losses()).collect();
         let remarks = omissions::of_records(point, &self.shared.site.settings());
         Report { cut: Some(point.summary(backup)), remarks, faults, losses, ..Report::default() }
     }

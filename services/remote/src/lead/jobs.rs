@@ -119,6 +119,7 @@ const fn command_of(job: &Job) -> &'static str {
         Job::Forget { .. } => "remote forget",
         Job::Reset => "remote reset",
         Job::Claim => "remote claim",
+        Job::ExpireUnnamed => "remote expire-unnamed",
     }
 }
 
@@ -143,7 +144,10 @@ impl<S: Site> Lead<S> {
         }
 
         let id = JobId(u64::from(site.unique_id().as_u64_pair().1 as u32));
-        let can_cancel = !matches!(job, Job::DeleteBackup { .. } | Job::Forget { .. } | Job::Reset | Job::Claim);
+        let can_cancel = !matches!(
+            job,
+            Job::DeleteBackup { .. } | Job::Forget { .. } | Job::Reset | Job::Claim | Job::ExpireUnnamed
+        );
         let task = Task::spawn(&**site, Rc::clone(&self).run_job(id, job));
         let progress = "starting".to_owned();
         self.jobs.running.borrow_mut().push(Running {
@@ -183,6 +187,7 @@ impl<S: Site> Lead<S> {
             Job::Forget { cluster, is_forced } => self.forget(&cluster, is_forced).await,
             Job::Reset => self.reset().await,
             Job::Claim => self.claim().await,
+            Job::ExpireUnnamed => self.expire_unnamed().await,
         }
     }
 

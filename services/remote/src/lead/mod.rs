@@ -14,7 +14,8 @@ mod round;
 mod schedule;
 pub(crate) mod signs;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,6 +23,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt as _;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, RemoteCommand};
+use thalweg_raft_types::GroupId;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::tasks::unless;
 use tokio::sync::{Mutex, MutexGuard, Notify};
@@ -38,15 +40,16 @@ use crate::settings::RemoteSettings;
 use crate::{Error, Result, Site};
 
 /// The problems that only the controller's leader has.
-const SUBJECTS: [&str; 9] = [
+const SUBJECTS: [&str; 10] = [
     "cuts",
-    "stale partitions",
+    round::PARTIAL_CUTS,
     "backups",
     schedule::SUBJECT,
     "collections",
     "expiries",
     "sweeps",
     "listings",
+    collect::KEPT_UNNAMED,
     "signs of life",
 ];
 /// Well below the time after which `thalweg remote forget` takes a cluster for dead.
@@ -62,6 +65,8 @@ pub(crate) struct Lead<S> {
     rotation: schedule::Rotation,
     jobs: jobs::Jobs,
     deleted_backups: DeletedBackups,
+    /// The partitions that the last cut lacks. A periodic cut does not wait for them again.
+    troubled: RefCell<BTreeSet<GroupId>>,
     /// The folder of the last attempt to adopt one. An interrupted attempt may have marked it in the store.
     candidate: Cell<Option<u64>>,
 }
@@ -120,6 +125,7 @@ impl<S: Site> Lead<S> {
             rotation: schedule::Rotation::default(),
             jobs: jobs::Jobs::default(),
             deleted_backups: DeletedBackups::default(),
+            troubled: RefCell::default(),
             candidate: Cell::default(),
         }
     }
@@ -227,7 +233,7 @@ impl<S: Site> Lead<S> {
 
     /// Keeps the nodes from reporting an ageing cut once cuts are switched off on all of them.
     async fn note_end_of_cuts(&self) -> Result<()> {
-        self.shared.tell("stale partitions", None);
+        self.shared.tell(round::PARTIAL_CUTS, None);
         let is_noted = self.shared.site.image().remote.cut_interval_ms().is_some();
         match Objection::find(&self.shared).await {
             // A node that is down is no problem of a cluster without cuts.

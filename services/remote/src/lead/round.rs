@@ -3,13 +3,13 @@
 //! | module | job |
 //! |---|---|
 //! | `draft` | one attempt: each partition's bounds or trouble, and then its segments. Sans-IO. |
-//! | `moment` | asks the nodes for starts, offsets, ends and ties |
+//! | `moment` | asks the nodes for starts, offsets and ends |
 //! | `mirrors` | moves mirrors to their link's cut |
 //! | `patience` | how long attempts are repeated. Sans-IO. |
-//! | `carry` | makes the file's content, with troubled and tied partitions from the previous cut. Sans-IO. |
+//! | `content` | makes the file's content, and marks what it lacks. Sans-IO. |
 
-mod carry;
 mod commits;
+mod content;
 mod draft;
 mod mirrors;
 mod moment;
@@ -30,9 +30,8 @@ use thalweg_service::cluster::Cluster as _;
 use thalweg_service::cut::survey;
 use thalweg_service::tasks::unless;
 use thalweg_storage::io::PlantedBug;
-use tokio::sync::OnceCell;
+use thalweg_text::time::format_ms;
 
-use self::carry::RecentTies;
 use self::draft::Draft;
 pub(super) use self::patience::{BACKUP_PATIENCE, CUT_PATIENCE};
 use self::patience::{Patience, Wait};
@@ -44,6 +43,8 @@ use crate::point::{Catalog, Point};
 use crate::surroundings::Surroundings;
 use crate::{Error, Result, Site};
 
+pub(super) const PARTIAL_CUTS: &str = "partial cuts";
+
 /// The further attempts after deletions have overtaken the uploads. Each uploads only what the one before it has not.
 const PAUSED_ATTEMPTS_MAX: usize = 2;
 /// One attempt so pauses deletions for about five minutes at most.
@@ -54,18 +55,16 @@ struct Round<'a, S> {
     lead: &'a Lead<S>,
     turn: Turn,
     patience: Patience,
-    /// Read on first use.
-    previous: OnceCell<Option<Point>>,
 }
 
 impl<S: Site> Lead<S> {
-    /// The caller holds the turn until it returns, so the objects of the previous cut and of the catalogs stay.
+    /// The caller holds the turn until it returns, so the objects of the catalogs stay.
     pub(super) async fn take_cut(&self, turn: Turn, patience: Patience) -> Result<(File, Point)> {
         let shared = &self.shared;
         let has_rival = signs::check_not_behind(shared, turn.owner).await?;
         shared.bucket.check_mark(turn.owner).await?;
 
-        let mut point = Round { lead: self, turn, patience, previous: OnceCell::new() }.run().await?;
+        let mut point = Round { lead: self, turn, patience }.run().await?;
         point.has_rival = has_rival;
 
         // A deposed leader's cut may lack objects, so it must not become the newest.
@@ -81,18 +80,22 @@ impl<S: Site> Lead<S> {
     /// Tells the operator and the other nodes about a cut that is in the store.
     async fn announce(&self, turn: Turn, point: &Point) -> Result<()> {
         let shared = &self.shared;
-        let remarks = point.stale_remarks();
-        shared.tell("stale partitions", (!remarks.is_empty()).then(|| remarks.join("; ")));
+        let earlier = shared.site.image().remote.cut;
+        let whole_ms = match earlier {
+            Some(earlier) if !point.is_whole() => earlier.oldest_ms,
+            _ => point.taken_ms,
+        };
+        let problem = || format!("no cut after {} is whole: {}", format_ms(whole_ms), point.lacks().join("; "));
+        shared.tell(PARTIAL_CUTS, (!point.is_whole()).then(problem));
         shared.cut_ms.set(Some(point.taken_ms));
 
         // A backup must not end the cuts that other nodes want.
         let own_interval_ms = shared.site.settings().remote.cut_interval.map(|interval| interval.as_millis() as u64);
-        let stale_before = shared.site.image().remote.cut.filter(|cut| cut.stale_partitions > 0);
         let note = CutNote {
             taken_ms: point.taken_ms,
             interval_ms: own_interval_ms.or(shared.site.image().remote.cut_interval_ms()),
-            stale_partitions: point.stale_count(),
-            oldest_ms: point.oldest_ms(stale_before.map(|cut| cut.oldest_ms)),
+            stale_partitions: point.lack_count(),
+            oldest_ms: whole_ms,
         };
         Ok(shared.site.submit(vec![RemoteCommand::NoteCut { token: turn.token, cut: Some(note) }.into()]).await?)
     }
@@ -130,16 +133,18 @@ impl<S: Site> Round<'_, S> {
         let surroundings = Some(self.surroundings().await);
 
         let draft = self.best_draft().await?;
+        self.lead.troubled.replace(draft.troubles.keys().copied().collect());
+
+        let mut plain = BTreeSet::new();
+        if !draft.troubles.is_empty() {
+            if PlantedBug::AllOrNothingCuts.is_planted() {
+                return Err(Error::Unavailable("a partition is in trouble".to_owned()));
+            }
+            plain = moment::read_plain(site, &draft).await;
+        }
+
         let commits = commits::of_whole_topics(&draft);
-        let point = if draft.troubles.is_empty() {
-            carry::assemble(draft, None, RecentTies::default())
-        } else if PlantedBug::AllOrNothingCuts.is_planted() {
-            return Err(Error::Unavailable("a partition is in trouble".to_owned()));
-        } else {
-            let previous = self.previous().await?;
-            let recent = moment::read_ties(site, &draft, previous).await;
-            carry::assemble(draft, previous, recent)
-        };
+        let point = content::assemble(draft, &plain);
         Ok(Point { cluster: site.cluster_id(), lineage, surroundings, commits, ..point })
     }
 
@@ -153,8 +158,9 @@ impl<S: Site> Round<'_, S> {
         if image.topic(SHARE_STATE_TOPIC).is_some()
             && let Ok(Some(previous)) = self.previous().await
         {
-            earlier = previous.surroundings.as_ref();
+            earlier = previous.surroundings;
         }
+        let earlier = earlier.as_ref();
 
         let is_known_trouble = earlier.is_some_and(|earlier| earlier.has_stale_share_groups);
         let is_patient = self.patience.is_for_known_trouble || !is_known_trouble;
@@ -169,13 +175,10 @@ impl<S: Site> Round<'_, S> {
     }
 
     /// The newest cut or backup that is intact.
-    async fn previous(&self) -> Result<Option<&Point>> {
+    async fn previous(&self) -> Result<Option<Point>> {
         let shared = &self.lead.shared;
-        let read = async || {
-            let mut files = shared.bucket.cuts_and_backups(self.turn.owner).await?;
-            shared.take_newest_intact(&mut files).await
-        };
-        Ok(self.previous.get_or_try_init(read).await?.as_ref())
+        let mut files = shared.bucket.cuts_and_backups(self.turn.owner).await?;
+        shared.take_newest_intact(&mut files).await
     }
 
     /// Makes attempts until one has no trouble that a further one could avoid.
@@ -191,7 +194,7 @@ impl<S: Site> Round<'_, S> {
             if draft.overtaken().next().is_some() && paused_attempts < PAUSED_ATTEMPTS_MAX {
                 overtaken.extend(draft.overtaken());
                 paused_attempts += 1;
-            } else if is_patient && self.waits_for_trouble(&draft).await? {
+            } else if is_patient && self.waits_for_trouble(&draft) {
                 let wait = wait.get_or_insert(Wait::new(self.patience, site.now()));
                 wait.note_progress(draft.copy_progress, site.now());
                 site.sleep(RETRY_MIN).await;
@@ -201,16 +204,9 @@ impl<S: Site> Round<'_, S> {
         }
     }
 
-    async fn waits_for_trouble(&self, draft: &Draft) -> Result<bool> {
-        if draft.troubles.is_empty() {
-            return Ok(false);
-        }
-        if self.patience.is_for_known_trouble {
-            return Ok(true);
-        }
-
-        let Some(previous) = self.previous().await? else { return Ok(true) };
-        Ok(draft.troubles.keys().any(|group| !previous.ties.troubled.contains(&group.0)))
+    fn waits_for_trouble(&self, draft: &Draft) -> bool {
+        let known = self.lead.troubled.borrow();
+        draft.troubles.keys().any(|group| self.patience.is_for_known_trouble || !known.contains(group))
     }
 
     /// Pauses deletions during the attempt, if they have `overtaken` the uploads of any Raft group before.
@@ -245,7 +241,7 @@ impl<S: Site> Round<'_, S> {
         if !PlantedBug::MirrorsAtEnds.is_planted() {
             mirrors::move_to_link_cuts(site, &mut draft).await;
         }
-        if is_patient && self.waits_for_trouble(&draft).await? {
+        if is_patient && self.waits_for_trouble(&draft) {
             return Ok(draft);
         }
 

@@ -118,13 +118,13 @@ impl<S: Site> Lead<S> {
         Ok(verdict)
     }
 
-    /// A stale partition counts, as it does for `backup create`.
+    /// A partial cut counts, as it does for `backup create`.
     async fn flaw_of(&self, file: &File, inspector: &mut Inspector<'_, S>) -> Result<Option<String>> {
         let point = match self.shared.read_point_unless_lost(file).await? {
             Ok(point) => point,
             Err(Lost(error)) => return Ok(Some(error.to_string())),
         };
-        if let Some(remark) = point.stale_remarks().into_iter().next() {
+        if let Some(remark) = point.lacks().into_iter().next() {
             return Ok(Some(remark));
         }
         Ok(inspector.faults_of(&point).await?.first().map(ToString::to_string))

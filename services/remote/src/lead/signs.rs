@@ -29,6 +29,9 @@ struct Sign {
 enum Rivalry {
     #[error("another copy of this cluster has written a sign of life to the store, so nothing is deleted: {ADVICE}")]
     Foreign,
+    /// The other copy is not behind this one, so it takes cuts and writes heads too.
+    #[error("another copy of this cluster writes to the store beside this one, so nothing is deleted: {ADVICE}")]
+    Level,
     /// This cluster's cuts would hide the better ones.
     #[error(
         "the store has a newer sign of life than this cluster, which may run on older copies of its drives, so it \
@@ -81,8 +84,13 @@ fn judge(label: &str, image: &ClusterImage) -> Option<Rivalry> {
     }
 
     // A fresh copy can be one sign ahead of its original. A recovery of the metadata has given up later signs.
-    let is_newer = sign.number > own.number + 1 && sign.generation >= image.generation.number;
-    Some(if is_newer { Rivalry::Newer } else { Rivalry::Foreign })
+    Some(if sign.generation < image.generation.number || sign.number + 1 < own.number {
+        Rivalry::Foreign
+    } else if sign.number > own.number + 1 {
+        Rivalry::Newer
+    } else {
+        Rivalry::Level
+    })
 }
 
 async fn read<S: Site>(shared: &Shared<S>, owner: u64) -> Result<Signs> {
@@ -121,9 +129,14 @@ pub(crate) async fn check_alone<S: Site>(shared: &Shared<S>, owner: u64) -> Resu
 pub(crate) async fn check_not_behind<S: Site>(shared: &Shared<S>, owner: u64) -> Result<bool> {
     match read(shared, owner).await?.rivalry {
         Some(Rivalry::Newer) => Err(Rivalry::Newer.into()),
-        Some(Rivalry::Foreign) => Ok(true),
-        None => Ok(false),
+        Some(Rivalry::Level) => Ok(true),
+        Some(Rivalry::Foreign) | None => Ok(false),
     }
+}
+
+/// Whether the folder's heads may be those of another copy with other records.
+pub(crate) async fn is_disputed<S: Site>(shared: &Shared<S>, owner: u64) -> Result<bool> {
+    Ok(read(shared, owner).await?.rivalry >= Some(Rivalry::Level))
 }
 
 impl Signer {
@@ -182,7 +195,7 @@ impl<S: Site> Lead<S> {
         let age_seconds = shared.site.date_ms().unsigned_abs().saturating_sub(last.round) / 1000;
         let remarks = vec![
             format!("this cluster has claimed the folder {folder}; the other copy's last sign was {age_seconds} s old"),
-            "the objects that only the other copy names are kept for thalweg.remote.unnamed.retention.ms".to_owned(),
+            "the objects that only the other copy names stay until `thalweg remote expire-unnamed`".to_owned(),
             "its last cut stays until it expires; see `thalweg remote cuts`, and `thalweg topic restore --at`"
                 .to_owned(),
         ];
@@ -205,7 +218,7 @@ mod tests {
             ("the last one", 1, 5, 5, None),
             ("one before a recovery", 0, 4, 4, None),
             ("of an older copy", 1, 2, 9, Some(Rivalry::Foreign)),
-            ("of a fresh copy", 1, 6, 9, Some(Rivalry::Foreign)),
+            ("of a fresh copy", 1, 6, 9, Some(Rivalry::Level)),
             ("of the original", 1, 7, 9, Some(Rivalry::Newer)),
             ("of the lost majority", 0, 7, 9, Some(Rivalry::Foreign)),
             ("of a recovered copy", 2, 3, 9, Some(Rivalry::Foreign)),

@@ -157,8 +157,26 @@ pub(super) async fn list<S: Site>(shared: &Shared<S>, owner: u64) -> Result<BTre
     }
 }
 
+/// Has the next scan write those of these leaders' heads again that the store has lost.
+pub(crate) async fn audit_heads<S: Site>(shared: &Shared<S>, led: &[Standing]) -> Result<()> {
+    if !led.iter().any(|leader| leader.may_have_sole_copies) {
+        return Ok(());
+    }
+
+    let listed = list(shared, shared.owner()?).await?;
+    let mut wanted = shared.recoveries.heads.wanted.borrow_mut();
+    for leader in led {
+        let partition = PartitionId { topic: Uuid::from_bytes(leader.topic_id), index: leader.partition };
+        let is_listed = listed.get(&partition).is_some_and(|heads| heads.iter().any(|head| head.term == leader.term));
+        if !is_listed && !shared.recoveries.heads.pending.borrow().contains(&leader.group) {
+            wanted.remove(&leader.group);
+        }
+    }
+    Ok(())
+}
+
 /// Deletes superseded heads. Those of a topic that the metadata lacks stay for as long as unnamed objects do.
-pub(crate) async fn tidy_heads<S: Site>(shared: &Shared<S>, owner: u64) -> Result<()> {
+pub(crate) async fn tidy_heads<S: Site>(shared: &Shared<S>, owner: u64, keeps_unnamed: bool) -> Result<()> {
     let listed = list(shared, owner).await?;
     let image = shared.site.image();
     let now = shared.site.now();
@@ -174,7 +192,7 @@ pub(crate) async fn tidy_heads<S: Site>(shared: &Shared<S>, owner: u64) -> Resul
             unknown_since.insert(partition.topic, since);
         }
 
-        let has_expired = !is_known && now - since > retention;
+        let has_expired = !is_known && !keeps_unnamed && now - since > retention;
         let is_unneeded = |head: &&ListedHead| has_expired || heads.iter().any(|other| other.supersedes(head));
         let paths: Vec<_> = heads.iter().filter(is_unneeded).map(|head| head.path(owner)).collect();
         assert!(!is_known || paths.len() < heads.len(), "a partition keeps its latest head");

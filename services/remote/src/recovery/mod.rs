@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `head`, `heads` | the file with a tiered partition's list; its writing, listing and deletion |
-//! | `search` | finds a partition in its heads and in the newest cut |
+//! | `search` | finds a partition in its heads and in the newest cut that has it |
 //! | `decide` | compares those with the kept replica |
 //! | `transactions` | decides the transactions whose markers the store lacks |
 //! | `resume` | checks the store's records, hands them to the replica, and ends its wait |
@@ -24,7 +24,7 @@ use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::recovery::{LogState, Order};
 use thalweg_replica::orders::remote::{self, Done, Standing};
 
-pub(crate) use self::heads::{delete_all_heads, note_change, tidy_heads};
+pub(crate) use self::heads::{audit_heads, delete_all_heads, note_change, tidy_heads};
 pub(crate) use self::search::preview;
 use crate::node::Shared;
 use crate::{Error, Result, Site};

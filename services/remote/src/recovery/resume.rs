@@ -18,6 +18,8 @@ use crate::node::Shared;
 use crate::{Error, Result, Site};
 
 const SUBJECT: &str = "recoveries";
+const DISPUTED: &str = "its records there may be those of another copy of this cluster; stop that copy and run \
+    `thalweg remote claim`, or choose a cut with `thalweg topic restore --at`";
 
 /// A partition whose kept replica is on this node.
 struct Waiting {
@@ -57,7 +59,8 @@ async fn run<S: Site>(shared: Rc<Shared<S>>) {
             break;
         }
 
-        let problem = match Search::begin(&shared).await {
+        let wanted = waiting.iter().map(|partition| (Arc::clone(&partition.topic), partition.index));
+        let problem = match Search::begin(&shared, wanted.collect()).await {
             Ok(search) => resume_all(&shared, &search, &waiting).await,
             Err(error) => Some(format!("{} recovered partitions wait for the store: {error}", waiting.len())),
         };
@@ -96,7 +99,12 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
     let may_lack_first_files = kept.starts_with_stray && !config.cleanup_policy.compact;
     let needs_list = topic.origin.is_some() || config.remote_storage_enable || may_lack_first_files;
 
-    let order = match decide(&kept, &copies, needs_list) {
+    let decision = decide(&kept, &copies, needs_list);
+    if decision != Decision::Keep && search.is_disputed(topic, *index) {
+        return Err(Error::Invalid(DISPUTED.to_owned()));
+    }
+
+    let order = match decision {
         Decision::Keep => None,
         Decision::Relist(stored) => Some(Order::Relist(Box::new(stored))),
         Decision::Trim(start) => Some(Order::Relist(Box::new(LogState { start, end: start, ..LogState::default() }))),

@@ -1,6 +1,7 @@
-//! Finds the store's copies of a partition: in its heads, and in the newest cut.
+//! Finds the store's copies of a partition: in its heads, and in the newest cut that has it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -15,7 +16,8 @@ use thalweg_storage::object::ObjectError;
 
 use super::head::{self, ListedHead, PartitionId};
 use super::{decide, heads};
-use crate::bucket::File;
+use crate::error::Lost;
+use crate::lead::signs;
 use crate::limits::CONCURRENCY;
 use crate::node::Shared;
 use crate::point::{Point, SavedPartition};
@@ -24,30 +26,34 @@ use crate::{Error, Result, Site};
 /// The operator gets the replicas' part of a preview even if the store hangs.
 const PREVIEW_TIME_MAX: Duration = Duration::from_secs(8);
 
-/// One look at the cluster's folder, which serves any number of partitions.
+/// One look at the cluster's folder, for some partitions.
 pub(super) struct Search {
     owner: u64,
     heads: BTreeMap<PartitionId, Vec<ListedHead>>,
-    /// The newest cut or backup. It is empty if the folder has neither.
-    cut: Point,
-    /// Oldest first.
-    earlier_cuts: Vec<File>,
+    in_cuts: BTreeMap<PartitionId, InCut>,
+    /// Another copy of the cluster has written to the folder, and nobody has claimed it since.
+    has_rival: bool,
+}
+
+/// A partition in the newest cut or backup that has it.
+struct InCut {
+    state: LogState,
+    has_rival: bool,
 }
 
 impl Search {
-    pub(super) async fn begin<S: Site>(shared: &Shared<S>) -> Result<Self> {
+    pub(super) async fn begin<S: Site>(shared: &Shared<S>, wanted: Vec<(Arc<Topic>, PartitionIndex)>) -> Result<Self> {
         // A wrong or unmounted store must not pass for one without records.
         let owner = shared.owner()?;
         shared.bucket.check_mark(owner).await?;
         let heads = heads::list(shared, owner).await?;
+        let in_cuts = find_in_cuts(shared, owner, wanted).await?;
+        Ok(Self { owner, heads, in_cuts, has_rival: signs::is_disputed(shared, owner).await? })
+    }
 
-        let mut earlier_cuts = shared.bucket.cuts_and_backups(owner).await?;
-        let has_cuts = !earlier_cuts.is_empty();
-        let cut = match shared.take_newest_intact(&mut earlier_cuts).await? {
-            None if has_cuts => return Err(Error::Invalid("every cut and backup is damaged".to_owned())),
-            cut => cut.unwrap_or_default(),
-        };
-        Ok(Self { owner, heads, cut, earlier_cuts })
+    /// Whether the store's records of the partition may be those of another copy of the cluster.
+    pub(super) fn is_disputed(&self, topic: &Topic, index: PartitionIndex) -> bool {
+        self.has_rival || self.in_cuts.get(&PartitionId { topic: topic.id, index }).is_some_and(|cut| cut.has_rival)
     }
 
     /// The current heads by falling term, and then the cut.
@@ -72,33 +78,48 @@ impl Search {
             });
             copies.push(opened.map_err(Error::unreadable(&path))?);
         }
-        copies.extend(self.in_cuts(shared, topic, index).await?);
+        copies.extend(self.in_cuts.get(&PartitionId { topic: topic.id, index }).map(|cut| cut.state.clone()));
         Ok(copies)
     }
+}
 
-    /// Looks into earlier cuts if the newest has the partition only as stale and empty.
-    async fn in_cuts<S: Site>(
-        &self,
-        shared: &Shared<S>,
-        topic: &Topic,
-        index: PartitionIndex,
-    ) -> Result<Option<LogState>> {
-        let Some(newest) = in_cut(shared, &self.cut, topic, index).await? else { return Ok(None) };
-        if newest.stale.is_none() || newest.end > 0 {
-            return Ok(Some(state_of(newest)));
-        }
+/// Reads the cuts and backups, newest first, until each partition is found or is younger than the cut.
+async fn find_in_cuts<S: Site>(
+    shared: &Shared<S>,
+    owner: u64,
+    mut wanted: Vec<(Arc<Topic>, PartitionIndex)>,
+) -> Result<BTreeMap<PartitionId, InCut>> {
+    let mut files = shared.bucket.cuts_and_backups(owner).await?;
+    let mut is_all_damaged = !files.is_empty();
+    let mut found = BTreeMap::new();
+    while !wanted.is_empty()
+        && let Some(file) = files.pop()
+    {
+        let cut = match shared.read_point_unless_lost(&file).await? {
+            Ok(cut) => cut,
+            Err(Lost(error)) => {
+                tracing::warn!(%error, "an earlier cut stands in for this one");
+                continue;
+            }
+        };
+        is_all_damaged = false;
 
-        for file in self.earlier_cuts.iter().rev() {
-            let Ok(cut) = shared.read_point_unless_lost(file).await? else { continue };
-            match in_cut(shared, &cut, topic, index).await? {
-                Some(saved) if saved.end > 0 => return Ok(Some(state_of(saved))),
-                Some(_) => {}
-                // The partition is younger than this cut.
-                None => break,
+        for (topic, index) in std::mem::take(&mut wanted) {
+            let Some(saved) = in_cut(shared, &cut, &topic, index).await? else { continue };
+            let is_left_out = cut.topics.iter().any(|saved| saved.is_left_out && saved.id == Some(topic.id));
+            if saved.end == 0 && (saved.stale.is_some() || is_left_out) {
+                wanted.push((topic, index));
+            } else {
+                let in_cut = InCut { state: state_of(saved), has_rival: cut.has_rival };
+                found.insert(PartitionId { topic: topic.id, index }, in_cut);
             }
         }
-        Ok(None)
     }
+
+    if is_all_damaged && !wanted.is_empty() {
+        return Err(Error::Invalid("every cut and backup is damaged".to_owned()));
+    }
+    Ok(found)
 }
 
 async fn in_cut<'a, S: Site>(
@@ -141,7 +162,11 @@ pub(crate) async fn preview<S: Site>(
     }
 
     let searching = async {
-        let search = Search::begin(shared).await?;
+        let image = shared.site.image();
+        let known = partitions
+            .iter()
+            .filter_map(|(name, index)| Some((Arc::clone(image.topics.get(name.as_str())?), PartitionIndex(*index))));
+        let search = Search::begin(shared, known.collect()).await?;
         let previews = stream::iter(partitions).map(|(name, index)| preview_of(shared, &search, name, index));
         previews.buffered(CONCURRENCY).try_collect::<Vec<_>>().await
     };

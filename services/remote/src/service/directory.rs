@@ -47,6 +47,18 @@ impl Directory {
         Self { root, names_per_page: NAMES_PER_PAGE, paused: Mutex::default() }
     }
 
+    /// An absent or empty root is a mount point without its file system, and says nothing about a file. Blocks.
+    pub(super) fn check_mounted(&self) -> io::Result<()> {
+        match std::fs::read_dir(&self.root).map(|mut entries| entries.next()) {
+            Ok(Some(_)) => Ok(()),
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            Ok(None) | Err(_) => Err(io::Error::other(format!(
+                "{} is empty or absent: mount it, or run `thalweg remote reset` if its content is lost",
+                self.root.display()
+            ))),
+        }
+    }
+
     /// Blocks.
     pub(super) fn list(&self, folder: &str, from: Option<&PageToken>) -> io::Result<Listing> {
         let dir = self.root.join(folder);
@@ -57,6 +69,10 @@ impl Directory {
         };
 
         let names = scan.take(self.names_per_page);
+        if names.is_empty() && !folder.is_empty() {
+            self.check_mounted()?;
+        }
+
         let mut listing = Listing::default();
         if scan.is_partial || !scan.rest().is_empty() {
             listing.next = names.last().map(|last| self.pause(scan, last));
@@ -178,6 +194,10 @@ mod tests {
             }
         }
         assert_eq!(listed, names);
+
+        assert!(directory.list("cuts", None)?.objects.is_empty());
+        std::fs::remove_file(root.join("100#1"))?;
+        assert!(directory.list("cuts", None).is_err(), "an empty root may be unmounted");
         std::fs::remove_dir_all(root)
     }
 }

@@ -54,6 +54,15 @@ pub(super) fn may_refuse_checksums(error: &object_store::Error) -> bool {
     has_code || text.contains("501 Not Implemented")
 }
 
+/// Whether the store itself says that it lacks the object. A gateway without a route also answers with 404.
+pub(super) fn is_absent(error: &object_store::Error) -> bool {
+    let object_store::Error::NotFound { source, .. } = error else { return false };
+    let is_no_file = source.downcast_ref::<std::io::Error>().is_some_and(|cause| cause.kind() == ErrorKind::NotFound);
+
+    // Google's XML API uses S3's code.
+    is_no_file || matches!(element(&error.to_string(), "Code"), Some("NoSuchKey" | "BlobNotFound"))
+}
+
 /// The message is one line, with the store's own words or else the innermost cause.
 pub(super) fn interpret(path: &str, error: &object_store::Error) -> Error {
     let mut cause: &(dyn std::error::Error + 'static) = error;
@@ -77,8 +86,7 @@ pub(super) fn interpret(path: &str, error: &object_store::Error) -> Error {
     let denied = || Error::Denied(if path.is_empty() { message.clone() } else { format!("{message} ({path})") });
     match error {
         _ if is_too_short || is_archived => Error::Unreadable { path: path.to_owned(), problem: message },
-        _ if matches!(code, Some("NoSuchBucket" | "ContainerNotFound")) => Error::Unavailable(message),
-        object_store::Error::NotFound { .. } => Error::Missing(path.to_owned()),
+        _ if is_absent(error) => Error::Missing(path.to_owned()),
         object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. } => denied(),
         _ if is_read_only || code == Some("AccessDenied") => denied(),
         _ => Error::Unavailable(message),
@@ -90,14 +98,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_bucket_is_no_missing_object() {
-        let not_found = |code| {
-            let source = format!("<Error><Code>{code}</Code></Error>").into();
-            interpret("a", &object_store::Error::NotFound { path: String::new(), source })
+    fn only_the_stores_own_code_makes_an_object_missing() {
+        let is_missing = |source| {
+            let error = interpret("a", &object_store::Error::NotFound { path: String::new(), source });
+            assert!(matches!(error, Error::Missing(_) | Error::Unavailable(_)));
+            matches!(error, Error::Missing(_))
         };
-        assert!(matches!(not_found("NoSuchKey"), Error::Missing(_)));
-        assert!(matches!(not_found("NoSuchBucket"), Error::Unavailable(_)));
-        assert!(matches!(not_found("ContainerNotFound"), Error::Unavailable(_)));
+        let with_code = |code| is_missing(format!("<Error><Code>{code}</Code></Error>").into());
+
+        assert_eq!(["NoSuchKey", "BlobNotFound"].map(with_code), [true; 2]);
+        assert_eq!(["NoSuchBucket", "ContainerNotFound", "NotFound"].map(with_code), [false; 3]);
+        assert!(is_missing(std::io::Error::from(ErrorKind::NotFound).into()));
+        assert!(!is_missing("404 page not found".into()));
     }
 
     #[test]

@@ -20,6 +20,9 @@ const STEP_BYTES: usize = 128 << 10;
 /// Linux's default limit of a socket's send buffer.
 const BUFFERED_BYTES_MAX: usize = 4 << 20;
 
+/// The root of a listing by S3 or Google, and by Azure.
+const LISTING_ELEMENTS: [&str; 2] = ["ListBucket", "EnumerationResults"];
+
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
     /// `None` trusts the host's.
@@ -68,6 +71,10 @@ impl HttpService for Service {
                 return self.upload(request, upload).await.map_err(failed);
             }
 
+            if is_listing(&request) {
+                return self.list(request).await;
+            }
+
             // Some servers, such as rclone's, answer a request for a range with that range and the status 200.
             // `object_store` insists on 206, and then checks `Content-Range` itself.
             let mut response = HttpService::call(&self.0, request).await?;
@@ -79,7 +86,24 @@ impl HttpService for Service {
     }
 }
 
+fn is_listing(request: &HttpRequest) -> bool {
+    let mut parameters = request.uri().query().unwrap_or_default().split('&');
+    parameters.any(|parameter| matches!(parameter, "list-type=2" | "comp=list"))
+}
+
 impl Service {
+    /// `object_store` takes any XML for a listing, so a gateway's own page would be an empty one.
+    async fn list(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let (mut head, body) = HttpService::call(&self.0, request).await?.into_parts();
+        let body = body.bytes().await?;
+
+        let text = String::from_utf8_lossy(&body);
+        if head.status.is_success() && !LISTING_ELEMENTS.iter().any(|element| text.contains(element)) {
+            head.status = StatusCode::BAD_GATEWAY;
+        }
+        Ok(HttpResponse::from_parts(head, body.into()))
+    }
+
     async fn upload(&self, request: HttpRequest, upload: Upload) -> reqwest::Result<HttpResponse> {
         let (head, _) = request.into_parts();
         let request = self.0.request(head.method, head.uri.to_string()).headers(head.headers);

@@ -20,8 +20,9 @@ use tokio::sync::Semaphore;
 use super::backend::{Backend, Lister};
 use super::credentials::Access;
 use super::directory::Directory;
-use super::failure::{SetupError, interpret, may_refuse_checksums};
+use super::failure::{SetupError, interpret, is_absent, may_refuse_checksums};
 use super::http::Upload;
+use crate::layout::is_mark;
 use crate::lead::check;
 use crate::settings::{RemoteSettings, StoreUrl};
 use crate::transfer::is_object;
@@ -30,6 +31,9 @@ use crate::{Error, Listing, PageToken, Parts, Progress, Result, Store, Stored};
 const NAMES_PER_PAGE: usize = 1000;
 /// A feature that the store has lacked is tried again after this time.
 const LACK_TIME: Duration = Duration::from_secs(600);
+
+/// Begins the library's error for one part of a batch.
+const AZURE_PART: &str = "Bulk delete request failed for key";
 
 type Answer<T> = object_store::Result<T>;
 
@@ -142,7 +146,32 @@ impl Objects {
             receive(response, &Progress::default(), &mut drop).await?;
             Ok(stored)
         };
-        self.run(&Progress::default(), request.boxed()).await.map_err(|error| interpret(path, &error))
+        self.read(path, &Progress::default(), request.boxed()).await
+    }
+
+    async fn read<T: Send + 'static>(
+        &self,
+        path: &str,
+        progress: &Progress,
+        request: BoxFuture<'static, Answer<T>>,
+    ) -> Result<T> {
+        let outcome = self.run(progress, request).await.map_err(|error| interpret(path, &error));
+
+        // The search for a folder's mark is how a node finds out that a store is new or emptied.
+        if matches!(outcome, Err(Error::Missing(_))) && !is_mark(path) {
+            self.check_mounted().await?;
+        }
+        outcome
+    }
+
+    async fn check_mounted(&self) -> Result<()> {
+        let directory = match &self.backend.borrow().lister {
+            Lister::Directory(directory) => Arc::clone(directory),
+            Lister::Bucket(_) => return Ok(()),
+        };
+        let check =
+            async move { tokio::task::spawn_blocking(move || directory.check_mounted()).await?.map_err(of_directory) };
+        self.run(&Progress::default(), check.boxed()).await.map_err(|error| interpret("", &error))
     }
 }
 
@@ -176,7 +205,7 @@ impl Store for Objects {
                 chunks => Bytes::from(chunks.concat()),
             })
         };
-        self.run(progress, request.boxed()).await.map_err(|error| interpret(path, &error))
+        self.read(path, progress, request.boxed()).await
     }
 
     async fn get_parts(&self, path: &str, mut parts: Parts, progress: &Progress) -> Result<Parts> {
@@ -186,7 +215,7 @@ impl Store for Objects {
             receive(response.await?, &reports, &mut |chunk| parts.fill(&chunk)).await?;
             Ok(parts)
         };
-        self.run(progress, request.boxed()).await.map_err(|error| interpret(path, &error))
+        self.read(path, progress, request.boxed()).await
     }
 
     /// Reads the first byte. HEAD succeeds for an archived object, and cannot tell a missing object from a missing
@@ -270,7 +299,11 @@ async fn list_bucket(client: Arc<dyn PaginatedListStore>, folder: Path, from: Op
 
 async fn list_directory(directory: Arc<Directory>, folder: String, from: Option<PageToken>) -> Answer<Listing> {
     let listed = tokio::task::spawn_blocking(move || directory.list(&folder, from.as_ref())).await?;
-    listed.map_err(|error| object_store::Error::Generic { store: "directory", source: error.into() })
+    listed.map_err(of_directory)
+}
+
+fn of_directory(error: std::io::Error) -> object_store::Error {
+    object_store::Error::Generic { store: "directory", source: error.into() }
 }
 
 async fn delete_all(client: Arc<dyn ObjectStore>, paths: Vec<Path>, is_bulk: bool, progress: Progress) -> Answer<()> {
@@ -279,7 +312,9 @@ async fn delete_all(client: Arc<dyn ObjectStore>, paths: Vec<Path>, is_bulk: boo
         match outcome {
             Ok(_) => {}
             // S3's bulk call reports a missing object as deleted. Its 404 means that the server lacks the call.
-            Err(object_store::Error::NotFound { .. }) if !is_bulk => {}
+            Err(error) if !is_bulk && is_absent(&error) => {}
+            // The library drops the code of a 404 within Azure's own answer to a batch.
+            Err(object_store::Error::NotFound { source, .. }) if source.to_string().starts_with(AZURE_PART) => {}
             Err(error) => return Err(error),
         }
         progress.advance(1);

@@ -39,9 +39,11 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Time without progress after which a request to the store is given up. Bytes in buffers add a second for each \
          256 KiB."
     "thalweg.remote.cut.retention.ms": Long = Is("86400000"), AtLeast(0), Medium, ClusterWide, Used;
-        "Time for which earlier cuts are kept, thinned out with age. The newest two stay while cuts are on."
+        "Time for which earlier cuts are kept, thinned out with age. The newest two and the newest whole one \
+         stay while cuts are on."
     "thalweg.remote.unnamed.retention.ms": Long = Is("259200000"), AtLeast(0), Low, ClusterWide, Used;
-        "Time for which an object is kept that nothing names, and that no deletion has released."
+        "Time for which an object is kept that nothing names, and that no deletion has released. After a recovery \
+         or a claim, it stays until `thalweg remote expire-unnamed`."
     "thalweg.remote.audit.interval.ms": Long = Is("3600000"), AtLeast(1000), Low, ClusterWide, Used;
         "Interval between a node's checks that the store has the objects of the partitions that it leads."
     "thalweg.remote.source.url": String = Unset, Any, Medium, ReadOnly, Used;

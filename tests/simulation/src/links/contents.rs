@@ -35,6 +35,8 @@ pub(super) struct StoredCut {
     pub(super) written: WriteNumber,
     /// Each of [`TOPICS`] has records in it.
     pub(super) has_records: bool,
+    /// The cut claims to have all partitions as of one moment.
+    pub(super) is_whole: bool,
 }
 
 fn head_of_cut(bytes: &[u8]) -> Value {
@@ -46,6 +48,11 @@ fn head_of_cut(bytes: &[u8]) -> Value {
 fn has_records(topic: &Value) -> bool {
     let partition = &topic["partitions"][0];
     partition["start"].as_i64() < partition["end"].as_i64()
+}
+
+fn is_whole(head: &Value) -> bool {
+    let is_whole = |topic: &Value| topic["partitions"][0]["stale"].is_null() && topic["may_split"] != "coordinator";
+    head["stale_offsets"].is_null() && head["topics"].as_array().unwrap().iter().all(is_whole)
 }
 
 pub(super) fn is_object(path: &str) -> bool {
@@ -114,6 +121,7 @@ impl Contents {
                     taken_ms: head["taken_ms"].as_i64().unwrap(),
                     written: file.written,
                     has_records,
+                    is_whole: is_whole(&head),
                 });
             }
         }

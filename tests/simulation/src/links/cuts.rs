@@ -1,6 +1,6 @@
 //! Restores from cuts that are chosen at random. Their source stands still meanwhile, as after a disaster.
 
-use thalweg_messages::remote::{CutSummary, Job, Source};
+use thalweg_messages::remote::{CutSummary, Job, Report, Source};
 
 use super::contents::{StoredCut, WriteNumber};
 use super::restores::Backup;
@@ -19,6 +19,11 @@ pub(super) struct RestoredCut {
     /// The cut that each topic's restore has taken.
     pub(super) dates_ms: [i64; 2],
     pub(super) records: [Records; 2],
+}
+
+/// The time of the whole cut that a plan offers as the other choice.
+pub(super) fn offered_ms(plan: &Report) -> Option<i64> {
+    plan.remarks.iter().find_map(|remark| remark.split_once("`--at ")?.1.split_once('`')?.0.parse().ok())
 }
 
 impl Sites {
@@ -51,7 +56,8 @@ impl Sites {
         self.next_cut(site)
     }
 
-    /// Restores both topics at the other site, and compares each with its original.
+    /// Restores both topics at the other site, and compares each with its original. Without a time, it takes the
+    /// whole cut that a plan offers, if any.
     pub(super) fn restore_at(&mut self, site: usize, at_ms: Option<i64>) -> Result<RestoredCut, String> {
         let source = Source { cluster: Some(site.to_string()), at_ms, ..Source::default() };
         self.sheltered(1 - site, |sites| {
@@ -99,23 +105,29 @@ impl Sites {
     }
 
     fn restore_one(&mut self, site: usize, source: &Source, at: usize) -> Result<CutSummary, String> {
-        let mut report = self.restore_topic(site, source, TOPICS[at], RESTORED_CUT[at])?;
-        if report.is_none() {
-            let topic = TOPICS[at].to_owned();
-            let plan = Job::RestoreTopic { source: source.clone(), topic, name: "planned".to_owned(), is_dry: true };
-            report = self.run_job(site, &plan, |_| false)?;
+        let mut source = source.clone();
+        if source.at_ms.is_none() {
+            source.at_ms = offered_ms(&self.plan(site, &source, at)?);
         }
+
+        let report = match self.restore_topic(site, &source, TOPICS[at], RESTORED_CUT[at])? {
+            Some(report) => report,
+            None => self.plan(site, &source, at)?,
+        };
         tracing::debug!(?report, "a topic is restored");
-        Ok(report.unwrap().cut.unwrap())
+        Ok(report.cut.unwrap())
+    }
+
+    /// The plan of a topic's restore, without consent to any loss.
+    pub(super) fn plan(&mut self, site: usize, source: &Source, at: usize) -> Result<Report, String> {
+        let topic = TOPICS[at].to_owned();
+        let plan = Job::RestoreTopic { source: source.clone(), topic, name: "planned".to_owned(), is_dry: true };
+        Ok(self.run_job(site, &plan, |_| false)?.unwrap())
     }
 
     /// The store must have all that the cut names, so the restore may take no other.
     pub(super) fn restore_cut(&mut self, site: usize, cut: StoredCut) -> Result<[Records; 2], String> {
-        // A date stands for the newest cut up to it. That is a later one if this cut was dated by a clock that was ahead.
-        let is_later_with_earlier_date =
-            |other: &StoredCut| other.written > cut.written && other.taken_ms < cut.taken_ms;
-        let expected = self.cuts(site).into_iter().rfind(is_later_with_earlier_date).unwrap_or(cut);
-
+        let expected = self.named_by_date(site, cut);
         let RestoredCut { dates_ms, records } = self.restore_at(site, Some(cut.taken_ms))?;
         if dates_ms != [expected.taken_ms; 2] {
             return Err(format!(
@@ -126,10 +138,18 @@ impl Sites {
         Ok(records)
     }
 
-    /// The cut must also be one moment.
+    /// A date stands for the newest cut up to it. That is a later one if this cut was dated by a clock that was ahead.
+    fn named_by_date(&self, site: usize, cut: StoredCut) -> StoredCut {
+        let is_later_with_earlier_date =
+            |other: &StoredCut| other.written > cut.written && other.taken_ms < cut.taken_ms;
+        self.cuts(site).into_iter().rfind(is_later_with_earlier_date).unwrap_or(cut)
+    }
+
+    /// The cut must also be one moment, unless it says that it is partial.
     pub(super) fn restore_whole_cut(&mut self, site: usize, cut: StoredCut) -> Verdict {
+        let is_whole = self.named_by_date(site, cut).is_whole;
         let records = self.restore_cut(site, cut)?;
-        self.check_moment(1 - site, records)
+        if is_whole { self.check_moment(1 - site, records) } else { Ok(()) }
     }
 
     pub(super) fn check_moment(&mut self, restoring_site: usize, records: [Records; 2]) -> Verdict {

@@ -19,6 +19,7 @@ use crate::model::{Read, Records, Verdict};
 use crate::process::SimCore;
 
 const BACKUP: &str = "kept";
+const PARTIAL_BACKUPS_MAX: usize = 3;
 
 pub(super) struct Backup {
     pub(super) site: usize,
@@ -181,15 +182,36 @@ impl Sites {
         self.store().contents.borrow().paths().any(|path| path.ends_with(BACKUP))
     }
 
-    pub(super) fn back_up(&mut self, site: usize) -> Result<Backup, String> {
-        let has_share_group = site == EAST;
-        self.run_job(site, &Job::CreateBackup { name: BACKUP.to_owned() }, Self::has_backup)?;
+    fn create_and_verify(&mut self, site: usize) -> Result<Report, String> {
+        let created = self.run_job(site, &Job::CreateBackup { name: BACKUP.to_owned() }, Self::has_backup)?;
 
         let source = Source { cluster: None, backup: Some(BACKUP.to_owned()), ..Source::default() };
         let report = self.run_job(site, &Job::Verify { source, reads_records: true }, |_| false)?.unwrap();
-        // A storm may have made a partition stale.
         if let Some(loss) = report.losses.iter().find(|loss| loss.kind == LossKind::RemovedRecords) {
             return Err(format!("the backup has a fault: {loss}"));
+        }
+        if report.faults.is_empty() && created.is_some_and(|created| !created.faults.is_empty()) {
+            return Err("a backup passes its verification, although its creation has failed".to_owned());
+        }
+        Ok(report)
+    }
+
+    pub(super) fn back_up(&mut self, site: usize) -> Result<Backup, String> {
+        let has_share_group = site == EAST;
+        let mut report = self.create_and_verify(site)?;
+
+        // A storm may have made the backup partial. An operator then takes another.
+        for _ in 0..PARTIAL_BACKUPS_MAX {
+            if report.faults.is_empty() {
+                break;
+            }
+            let was_sheltered = std::mem::replace(&mut self.is_sheltered, true);
+            self.run_job(site, &Job::DeleteBackup { name: BACKUP.to_owned() }, |sites| !sites.has_backup())?;
+            report = self.create_and_verify(site)?;
+            self.is_sheltered = was_sheltered;
+        }
+        if let Some(fault) = report.faults.first() {
+            return Err(format!("no backup is whole: {fault}"));
         }
 
         let topics = report.cut.unwrap().topics;

@@ -49,6 +49,8 @@ pub(crate) enum Command {
     Reset,
     /// Declare that no other copy of this cluster uses its folder
     Claim,
+    /// Give up the unnamed objects that a recovery or a claim has left in the store
+    ExpireUnnamed,
 }
 
 #[derive(Debug, Args)]
@@ -75,6 +77,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
             run_job(global, job, |_| "deleted that cluster's cuts and backups\n".to_owned())
         }
         Command::Claim => run_job(global, Job::Claim, |_| String::new()),
+        Command::ExpireUnnamed => run_job(global, Job::ExpireUnnamed, |_| String::new()),
         Command::Reset => run_job(global, Job::Reset, |_| String::new()),
     }
 }

@@ -20,7 +20,7 @@ const SETTING_OFFSETS: &str = "stop the groups' members, save the printed offset
 
 #[derive(Debug, Args)]
 pub(crate) struct From {
-    /// The backup to restore [default: the newest whole cut]
+    /// The backup to restore [default: the newest cut]
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
     /// Take no cut after this time, such as 2026-11-20T07:00 (UTC), 2026-11-20T09:00+02:00 or -2h

@@ -145,6 +145,7 @@ fn store_entry(request: &StoreRequest) -> Option<Entry> {
         }
         Job::Forget { cluster, .. } => Entry::new("backup.forget_cluster", "cluster", cluster),
         Job::Reset => cluster("backup.reset_store"),
+        Job::ExpireUnnamed => cluster("backup.expire_unnamed"),
         Job::Claim => cluster("backup.claim_folder"),
         Job::Verify { .. } | Job::RestoreCluster { .. } | Job::RestoreTopic { .. } => return None,
     })

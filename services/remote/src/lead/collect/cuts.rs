@@ -1,6 +1,6 @@
 //! Finds the cuts that go, and the names that a cut or a backup releases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::{PartitionIndex, TimestampMs};
@@ -9,12 +9,12 @@ use uuid::Uuid;
 
 use super::census::borrows;
 use super::releases::{Census, Lineage, Names, PartitionId, Release, Releases};
-use super::thinning::{Fate, Policy, Summary};
+use super::thinning::{Fate, Policy, Summary, last_copies};
 use crate::layout::{File, Kind};
 use crate::lead::ending::Ending;
 use crate::lead::folders::date_of;
 use crate::node::Shared;
-use crate::point::{Point, SavedTopic};
+use crate::point::{Part, Point, SavedTopic};
 use crate::settings::RemoteSettings;
 use crate::{Error, Result, Site};
 
@@ -26,9 +26,10 @@ const LANDMARKS_MAX: usize = 256;
 #[derive(Default)]
 pub(super) struct Cuts(BTreeMap<File, Known>);
 
-#[derive(Clone, Copy)]
 struct Known {
     summary: Summary,
+    /// `None` if the cut is unreadable.
+    lacking: Option<BTreeSet<Part>>,
     /// It is the last cut before a topic's deletion, a recovery or a claim, so it stays until it expires.
     is_landmark: bool,
 }
@@ -91,7 +92,17 @@ impl Cuts {
         let retention = shared.site.settings().service::<RemoteSettings>().cut_retention;
         let policy = Policy { retention, newest_kept };
         let summaries: Vec<_> = self.0.values().map(|known| known.summary).collect();
-        policy.fates(&summaries, shared.site.agreed_date_ms().map(TimestampMs))
+        let mut fates = policy.fates(&summaries, shared.site.agreed_date_ms().map(TimestampMs));
+
+        if newest_kept > 0 {
+            let lacking: Vec<_> = self.0.values().map(|known| known.lacking.as_ref()).collect();
+            for (fate, is_last_copy) in fates.iter_mut().zip(last_copies(&lacking)) {
+                if is_last_copy {
+                    *fate = Fate::Kept;
+                }
+            }
+        }
+        fates
     }
 
     async fn learn<S: Site>(&mut self, shared: &Shared<S>, files: &[File]) -> Result<()> {
@@ -99,8 +110,10 @@ impl Cuts {
         for file in files {
             if !self.0.contains_key(file) {
                 let date = TimestampMs(date_of(shared, file).await);
-                let content = read_if_intact(shared, file).await?.map(Point::digest);
-                self.0.insert(file.clone(), Known { summary: Summary { date, content }, is_landmark: false });
+                let point = read_if_intact(shared, file).await?;
+                let lacking = point.as_ref().map(Point::lacking_parts);
+                let summary = Summary { date, content: point.map(Point::digest) };
+                self.0.insert(file.clone(), Known { summary, lacking, is_landmark: false });
             }
         }
         Ok(())

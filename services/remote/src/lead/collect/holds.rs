@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use crc32c::crc32c;
+use thalweg_model::metadata::ClusterLevel;
 use thalweg_raft_types::remote::ObjectId;
 use thalweg_service::cluster::Cluster as _;
 
@@ -12,11 +14,36 @@ use super::marks::MarksBuilder;
 use super::sweep::Sweep;
 use super::tracer::Tracer;
 use super::unnamed::Review;
-use crate::layout::{File, Kind, folder_name, forgotten_path, mark_path};
+use crate::layout::{File, Kind, folder_name, forgotten_path, mark_path, reviewed_path};
 use crate::lead::Turn;
 use crate::node::Shared;
 use crate::point::Point;
 use crate::{Error, Result, Site};
+
+/// Begins a hold's header, which has the length of an id. Release 0.4.0 so takes it for one.
+const MAGIC_AND_VERSION: &[u8; 12] = b"THALWEGN\x01\0\0\0";
+
+fn header(ids: &[u8]) -> Vec<u8> {
+    let count = (ids.len() / ObjectId::LEN) as u64;
+    [MAGIC_AND_VERSION.as_slice(), &count.to_le_bytes(), &crc32c(ids).to_le_bytes()].concat()
+}
+
+/// Below level 7, a leader of release 0.4.0 may shrink the hold and keep its header.
+fn encode<S: Site>(shared: &Shared<S>, ids: Bytes) -> Vec<Bytes> {
+    if shared.site.image().level < ClusterLevel::SAFEGUARDS {
+        return vec![ids];
+    }
+    vec![header(&ids).into(), ids]
+}
+
+/// The ids in a hold's file. `None` if it is damaged.
+fn decode(file: &[u8]) -> Option<&[u8]> {
+    let (first, rest) = file.split_at_checked(ObjectId::LEN)?;
+    if !first.starts_with(MAGIC_AND_VERSION) {
+        return Some(file);
+    }
+    (first == header(rest)).then_some(rest)
+}
 
 /// Holds the cut's objects in other folders. Returns false if one of those folders is read-only.
 ///
@@ -43,10 +70,10 @@ pub(in crate::lead) async fn hold<S: Site>(shared: &Shared<S>, turn: Turn, point
 /// Returns false if the source's folder is read-only.
 async fn write<S: Site>(shared: &Shared<S>, turn: Turn, source: u64, ids: Bytes) -> Result<bool> {
     let hold = File { label: folder_name(turn.owner), ..File::new(source, Kind::Holds, turn.round) };
-    match shared.bucket.put(&hold, vec![ids.clone()]).await {
+    match shared.bucket.put(&hold, encode(shared, ids.clone())).await {
         Err(Error::Denied(_)) => {
             let need = File { label: folder_name(source), ..File::new(turn.owner, Kind::Needs, turn.round) };
-            shared.bucket.put(&need, vec![ids]).await.map(|()| false)
+            shared.bucket.put(&need, encode(shared, ids)).await.map(|()| false)
         }
         written => written.map(|()| true),
     }
@@ -69,7 +96,9 @@ async fn files_about<S: Site>(shared: &Shared<S>, folder: u64, kind: Kind, other
 async fn visit_ids<S: Site>(shared: &Shared<S>, holds: &[File], visit: &mut dyn FnMut(ObjectId)) -> Result<usize> {
     let mut count = 0;
     for hold in holds {
-        for mut id in shared.bucket.get(hold, None).await?.chunks(ObjectId::LEN) {
+        let file = shared.bucket.get(hold, None).await?;
+        let ids = decode(&file).ok_or("it differs from its checksum").map_err(Error::unreadable(hold))?;
+        for mut id in ids.chunks(ObjectId::LEN) {
             visit(ObjectId::take(&mut id).ok_or("it is truncated").map_err(Error::unreadable(hold))?);
             count += 1;
         }
@@ -133,7 +162,7 @@ async fn shrink_in<S: Site>(sweep: &Sweep<'_, S>, source: u64, review: &mut Revi
 
         sweep.check_marks_hold().await?;
         if !kept.is_empty() {
-            shared.bucket.put(&File { round: turn.round, ..first.clone() }, vec![kept.into()]).await?;
+            shared.bucket.put(&File { round: turn.round, ..first.clone() }, encode(shared, kept.into())).await?;
         }
         shared.bucket.delete(&holds).await?;
     }
@@ -168,7 +197,26 @@ pub(in crate::lead) async fn sweep_forgotten<S: Site>(shared: &Shared<S>, owner:
     }
 
     if held.count() == 0 {
-        bucket.delete([mark_path(owner), forgotten_path(owner)]).await?;
+        bucket.delete([reviewed_path(owner), mark_path(owner), forgotten_path(owner)]).await?;
     }
     Ok(held.count())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hold_opens_only_whole_and_one_without_a_header_as_it_is() {
+        let ids = [7; 2 * ObjectId::LEN];
+        let mut file = [header(&ids), ids.to_vec()].concat();
+        assert!(file.starts_with(b"THALWEGN\x01\0\0\0\x02\0\0\0\0\0\0\0"));
+        assert_eq!(decode(&file), Some(ids.as_slice()));
+        assert_eq!(decode(&ids), Some(ids.as_slice()));
+
+        assert!((0..file.len()).all(|len| decode(file.split_at(len).0).is_none()));
+        file.pop();
+        file.push(8);
+        assert_eq!(decode(&file), None);
+    }
 }

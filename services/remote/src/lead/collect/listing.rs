@@ -5,14 +5,16 @@ use std::time::{Duration, Instant};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::io::PlantedBug;
 
-use super::holds;
 use super::sweep::Sweep;
 use super::unnamed::{Review, Unnamed};
+use super::{holds, setbacks};
 use crate::layout::{File, Kind, forgotten_path};
 use crate::lead::Turn;
 use crate::node::Shared;
 use crate::settings::RemoteSettings;
 use crate::{Result, Site};
+
+pub(in crate::lead) const KEPT_UNNAMED: &str = "unnamed objects";
 
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 const LISTINGS_PER_RETENTION_MIN: u32 = 4;
@@ -62,14 +64,18 @@ impl Listings {
         shared.bucket.delete([forgotten_path(sweep.turn.owner)]).await?;
 
         let mut review = self.unnamed.review(self.elapsed(shared), retention(shared));
+        let is_set_back = setbacks::has_unreviewed(shared, sweep.turn.owner).await?;
+        review.keeps_all = is_set_back && !PlantedBug::CollectedUnnamed.is_planted();
+
         let findings = compare(sweep, &mut review).await?;
         let shrunk = holds::shrink(sweep, &mut review).await;
+        shared.tell(KEPT_UNNAMED, (review.overdue > 0).then(|| describe_kept(review.overdue)));
         *self = Self { unnamed: review.waiting, ended_at: Some(shared.site.now()), is_wanted: false };
 
         report(shared, &findings).await;
         self.save(shared, sweep.turn).await?;
         sweep.check_marks_hold().await?;
-        crate::recovery::tidy_heads(shared, sweep.turn.owner).await?;
+        crate::recovery::tidy_heads(shared, sweep.turn.owner, is_set_back).await?;
         delete_unused_seeds(shared, sweep.turn).await?;
         shrunk
     }
@@ -82,6 +88,13 @@ impl Listings {
         }
         shared.bucket.delete(&earlier).await
     }
+}
+
+fn describe_kept(count: usize) -> String {
+    format!(
+        "{count} of them stay, because they may have the last copy of records that a recovery or a claim has left \
+         behind; read them with `thalweg log dump`, or give them up with `thalweg remote expire-unnamed`"
+    )
 }
 
 fn retention<S: Site>(shared: &Shared<S>) -> Duration {

@@ -3,7 +3,7 @@
 //! | an object that nothing names | goes | decided in |
 //! |---|---|---|
 //! | *released* by a committed entry, or by the deletion of a topic, a cut or a backup | a pass later | `releases` |
-//! | merely *unnamed* | after days | `unnamed` |
+//! | merely *unnamed* | after days, and after a recovery only on request | `unnamed`, `setbacks` |
 //!
 //! A pass holds the turn only while it drops cuts and takes a census. Its sweep and its listing run beside the cuts.
 
@@ -14,6 +14,7 @@ mod journal;
 mod listing;
 mod marks;
 mod releases;
+mod setbacks;
 mod sweep;
 mod thinning;
 mod tracer;
@@ -27,6 +28,7 @@ use thalweg_service::cluster::Cluster as _;
 
 use self::cuts::Cuts;
 pub(crate) use self::journal::{Journal, Recorded};
+pub(super) use self::listing::KEPT_UNNAMED;
 use self::listing::Listings;
 pub(crate) use self::releases::Lineage;
 use self::releases::{Census, Judge, Releases, Verdict};

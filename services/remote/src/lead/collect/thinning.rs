@@ -4,11 +4,12 @@
 //! two, so the first cut of a wide slot was also the first of each narrower one.
 //! Of a row of equal cuts, as an idle cluster takes them, the first and the last stay.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use thalweg_protocol::TimestampMs;
 
-use crate::point::Digest;
+use crate::point::{Digest, Part};
 
 /// A slot is at most this fraction of its age wide.
 const SLOTS_PER_AGE: u64 = 4;
@@ -103,6 +104,27 @@ impl Policy {
     }
 }
 
+/// Whether each cut is the newest that is readable, or whole, or that has a topic or a partition which all later ones
+/// lack. Those stay at any age. `lacking` is oldest first, and has `None` for an unreadable cut.
+pub(super) fn last_copies(lacking: &[Option<&BTreeSet<Part>>]) -> Vec<bool> {
+    let mut are_last = vec![false; lacking.len()];
+    let mut lacked_by_later: Option<BTreeSet<Part>> = None;
+    for (is_last, own) in are_last.iter_mut().zip(lacking).rev() {
+        let Some(own) = own else { continue };
+        match &mut lacked_by_later {
+            Some(later) => {
+                *is_last = !later.is_subset(own);
+                later.retain(|part| own.contains(part));
+            }
+            None => {
+                *is_last = true;
+                lacked_by_later = Some((*own).clone());
+            }
+        }
+    }
+    are_last
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -131,6 +153,20 @@ mod tests {
                 assert!(later.date.0 - earlier.date.0 <= gap_ms_max);
             }
         }
+    }
+
+    #[test]
+    fn the_newest_whole_cut_and_the_last_copy_of_each_topic_stay() {
+        let lacks = |topics: &[u128]| {
+            let topics = topics.iter().map(|id| Part::Topic(uuid::Uuid::from_u128(*id)));
+            topics.chain([Part::Cluster]).collect::<BTreeSet<_>>()
+        };
+        let whole = BTreeSet::new();
+        let (first, both) = (lacks(&[1]), lacks(&[1, 2]));
+
+        let cuts = [Some(&whole), Some(&whole), None, Some(&first), Some(&first), Some(&both), Some(&both), None];
+        assert_eq!(last_copies(&cuts), [false, true, false, false, true, false, true, false]);
+        assert_eq!(last_copies(&[Some(&whole), Some(&both), Some(&whole)]), [false, false, true]);
     }
 
     #[test]

@@ -25,6 +25,10 @@ pub(super) struct Review<'a> {
     elapsed: Duration,
     retention: Duration,
     newcomers: usize,
+    /// No object may go, whatever it has waited.
+    pub(super) keeps_all: bool,
+    /// The objects that stay only for that reason.
+    pub(super) overdue: usize,
     pub(super) waiting: Unnamed,
 }
 
@@ -35,7 +39,15 @@ impl Unnamed {
 
     /// `elapsed` is the time after the listing that has found these objects.
     pub(super) fn review(&self, elapsed: Duration, retention: Duration) -> Review<'_> {
-        Review { earlier: self, elapsed, retention, newcomers: 0, waiting: Self::default() }
+        Review {
+            earlier: self,
+            elapsed,
+            retention,
+            newcomers: 0,
+            keeps_all: false,
+            overdue: 0,
+            waiting: Self::default(),
+        }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -76,11 +88,14 @@ impl Review<'_> {
         };
 
         let waited = Duration::from_millis(*before_ms) + self.elapsed;
-        let is_over = waited >= self.retention;
-        if !is_over {
-            self.waiting.waited_ms.insert(object, waited.as_millis() as u64);
+        if waited >= self.retention {
+            if !self.keeps_all {
+                return true;
+            }
+            self.overdue += 1;
         }
-        is_over
+        self.waiting.waited_ms.insert(object, waited.as_millis() as u64);
+        false
     }
 }
 
@@ -106,6 +121,15 @@ mod tests {
         assert_eq!(expiry(0, &[true; 5]), Some(1));
         assert_eq!(expiry(3, &[true; 5]), Some(3));
         assert_eq!(expiry(2, &[true, true, false, true, true, true]), Some(5));
+    }
+
+    #[test]
+    fn a_kept_object_is_counted_and_loses_none_of_its_wait() {
+        let unnamed = Unnamed { waited_ms: [(OBJECT, 5000)].into() };
+        let mut review = Review { keeps_all: true, ..unnamed.review(Duration::ZERO, Duration::from_secs(3)) };
+        assert!(!review.note(OBJECT));
+        assert_eq!(review.overdue, 1);
+        assert!(review.waiting.review(Duration::ZERO, Duration::from_secs(3)).note(OBJECT));
     }
 
     #[test]

@@ -9,26 +9,18 @@ use thalweg_service::cluster::GroupUse;
 
 use crate::point::Point;
 
-/// The losses of a restore into any cluster.
-pub(in crate::lead) fn of_cut(point: &Point) -> Losses {
-    let mut losses = point.stale_losses();
-
-    // A cut has marks only if its cluster had transaction coordinators.
-    if !point.ties.marks.is_empty() && point.partitions().count() > 1 {
-        for topic in point.topics.iter().filter(|topic| topic.is_partial) {
-            let detail = "its partitions end with their last uploads, because of remote.log.copy.disable, \
-                so a later transaction may be restored in part";
-            losses.push(Loss::new(LossKind::SplitTransactions, format!("topic {}", topic.name), detail));
-        }
-    }
-    losses
-}
-
 /// An operator who names a topic wants its records, whatever its settings were.
 pub(super) fn of_named_topic(point: &Point) -> Losses {
     let detail = "it would be empty, because it had thalweg.backup.enable=false at the cut";
     let unsaved = point.topics.iter().filter(|topic| topic.is_left_out);
     unsaved.map(|topic| Loss::new(LossKind::StalePartitions, format!("topic {}", topic.name), detail)).collect()
+}
+
+/// The cut may be from a copy of the cluster that its operator has since stopped.
+pub(super) fn of_rival() -> Loss {
+    let detail = "two copies of the cluster took cuts at that time, and this one may be from the wrong copy; \
+        compare the offsets of several cuts with --dry-run, and name one with --at";
+    Loss::new(LossKind::RemovedRecords, "the other copy's records", detail)
 }
 
 /// The groups whose coordinators would refuse the cut's offsets.
@@ -66,36 +58,6 @@ pub(super) fn unset_offsets(group: &str, reason: &str) -> Loss {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::point::{Mark, SavedPartition, SavedTopic, Stale};
-
-    fn cut(partitions: Vec<SavedPartition>, is_partial: bool) -> Point {
-        let topic = SavedTopic { name: "orders".to_owned(), partitions, is_partial, ..SavedTopic::default() };
-        Point { topics: vec![topic], ..Point::default() }
-    }
-
-    fn kinds(point: &Point) -> Vec<LossKind> {
-        of_cut(point).iter().map(|loss| loss.kind).collect()
-    }
-
-    #[test]
-    fn stale_records_and_stale_offsets_are_different_losses() {
-        let stale = Stale { as_of_ms: None, reason: "why".to_owned() };
-        let mut point = cut(vec![SavedPartition { stale: Some(stale.clone()), ..SavedPartition::default() }; 3], false);
-        point.stale_offsets.insert(7, stale);
-        assert_eq!(kinds(&point), [LossKind::StalePartitions, LossKind::MissingOffsets]);
-    }
-
-    #[test]
-    fn a_topic_without_uploads_splits_only_transactions_of_several_partitions() {
-        let losses = |partitions, has_transactions: bool| {
-            let mut point = cut(vec![SavedPartition::default(); partitions], true);
-            point.ties.marks.extend(has_transactions.then_some((1, Mark::default())));
-            kinds(&point)
-        };
-        assert_eq!(losses(2, true), [LossKind::SplitTransactions]);
-        assert_eq!(losses(2, false), []);
-        assert_eq!(losses(1, true), []);
-    }
 
     #[test]
     fn members_are_an_obstacle_only_below_level_7() {

@@ -1,9 +1,9 @@
-//! Restores a cluster or a topic (ADR 0058). The job finds a whole cut and writes it as a *seed*. The metadata names
+//! Restores a cluster or a topic (ADR 0058). The job finds a cut and writes it as a *seed*. The metadata names
 //! the seed until the restore is finished, so any later leader can finish it.
 //!
 //! | module | job |
 //! |---|---|
-//! | `wanted`, `search`, `inspect` | find the newest cut that fits the request, and whose objects are there |
+//! | `wanted`, `search`, `inspect` | find the newest cut that fits the request, its losses, and a whole one to offer instead |
 //! | `prepare`, `inherit`, `omissions` | adapt it to this cluster, and name what it lacks |
 //! | `losses` | finds the losses that need the operator's consent |
 //! | `finish` | creates the topics and groups; each partition's leader then takes its list from the seed |
@@ -13,7 +13,7 @@ mod commits;
 mod finish;
 mod inherit;
 pub(super) mod inspect;
-pub(super) mod losses;
+mod losses;
 pub(super) mod omissions;
 mod outcome;
 mod prepare;
@@ -49,7 +49,7 @@ impl<S: Site> Lead<S> {
         // A search can take minutes, so cuts and other jobs go on meanwhile.
         let mut search = Search::new(self, &wanted);
         self.patiently(async || search.check_unique().await).await?;
-        let found = self.patiently(async || search.newest_whole().await).await?;
+        let found = self.patiently(async || search.newest().await).await?;
         if is_dry {
             return self.patiently(async || self.plan_restore(&mut found.clone(), &wanted).await).await;
         }
@@ -62,10 +62,13 @@ impl<S: Site> Lead<S> {
             let turn = self.begin().await?;
             let mut found = match found_before.take() {
                 Some(found) => found,
-                None => search.newest_whole().await?,
+                None => search.newest().await?,
             };
             let mut report = self.plan_restore(&mut found, &wanted).await?;
-            report.losses.check(&consent).map_err(|unaccepted| Error::Invalid(unaccepted.to_string()))?;
+            if let Err(unaccepted) = report.losses.check(&consent) {
+                let choice = found.choice.map(|choice| format!("; {choice}")).unwrap_or_default();
+                return Err(Error::Invalid(format!("{unaccepted}{choice}")));
+            }
             if !self.hold(turn, &found.point).await? {
                 report.remarks.push(READ_ONLY_SOURCE.to_owned());
             }
@@ -98,10 +101,7 @@ impl<S: Site> Lead<S> {
         remarks.extend(omissions::of(&found.point, wanted.is_cluster(), &site.settings()));
         self.check_room(&found.point, wanted.is_cluster()).await?;
 
-        losses.extend(losses::of_cut(&found.point));
-        if !wanted.is_cluster() {
-            losses.extend(losses::of_named_topic(&found.point));
-        }
+        remarks.extend(found.choice.clone());
         losses.extend(self.losses_of_groups(&found.point).await?);
 
         let backup = (found.file.kind == Kind::Backups).then(|| found.file.label.clone());

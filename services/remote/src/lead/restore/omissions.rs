@@ -9,10 +9,8 @@ const NAMES_MAX: usize = 20;
 
 pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String> {
     let mut remarks = of_records(point, config);
-    // This is no loss by itself: after a recovery of the metadata, the lost nodes' signs of life count as a rival's.
     if point.has_rival {
-        let problem = "two copies of the cluster wrote cuts at that time, and this one may be from the wrong copy";
-        remarks.push(format!("{problem}; compare its offsets with those of earlier cuts, with --dry-run and --at"));
+        remarks.push("two copies of the cluster took cuts at that time, and this one may be from either".to_owned());
     }
     if point.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| !partition.open.is_empty()) {
         remarks.push("the transactions that were open at the cut are aborted".to_owned());

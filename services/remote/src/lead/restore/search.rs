@@ -1,4 +1,6 @@
-//! Searches the store for the newest whole cut that fits a restore. It only reads.
+//! Searches the store for the cut that a restore asks for. It only reads.
+//!
+//! **Invariant:** the search takes the newest readable cut that fits. It offers an earlier one, and never takes it.
 
 use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_messages::remote::ListedCut;
@@ -6,6 +8,7 @@ use thalweg_storage::io::PlantedBug;
 use thalweg_text::time::format_ms;
 
 use super::inspect::{Depth, Inspector};
+use super::losses;
 use super::wanted::{Namesakes, Refusal, Wanted};
 use crate::bucket::{File, Kind};
 use crate::error::Lost;
@@ -27,8 +30,18 @@ pub(super) struct Found {
     /// The wanted part of the cut.
     pub(super) point: Point,
     pub(super) remarks: Vec<String>,
-    /// The records that the store lacks, in this cut or in later ones.
+    /// What this cut lacks, and the later ones that cannot be read.
     pub(super) losses: Losses,
+    /// The operator's other choice, if there are such losses.
+    pub(super) choice: Option<String>,
+}
+
+/// Goes through the cuts that fit, newest first.
+struct Cursor {
+    wanted: Wanted,
+    files: std::vec::IntoIter<File>,
+    /// The files that it has passed because they cannot be read.
+    unreadable: Vec<(File, Error)>,
 }
 
 impl<'a, S: Site> Search<'a, S> {
@@ -54,54 +67,100 @@ impl<'a, S: Site> Search<'a, S> {
         Ok(())
     }
 
-    /// If no cut is whole, consent to the loss of records takes the newest.
-    pub(super) async fn newest_whole(&mut self) -> Result<Found> {
+    pub(super) async fn newest(&mut self) -> Result<Found> {
+        let files = self.candidates().await?.into_iter();
+        let mut cursor = Cursor { wanted: self.wanted.clone(), files, unreadable: Vec::new() };
+        let Some((file, point)) = self.next(&mut cursor).await? else {
+            return Err(match cursor.unreadable.first() {
+                Some((_, error)) => Refusal::NothingReadable { problem: error.to_string() }.into(),
+                None => cursor.wanted.nothing_fits().into(),
+            });
+        };
+        self.check_readable_here(&point)?;
+
+        let faults = self.faults_of(&file, &point).await?;
+        let remarks = self.remarks(&file, &faults);
+        let mut losses = Losses::from_iter(faults);
+        losses.extend(self.losses_of(&point));
+        let is_whole = is_whole(&point, &losses);
+
+        // A backup is a copy of the cut of its round.
+        cursor.unreadable.retain(|(later, _)| later.round > file.round);
+        if let Some((_, error)) = cursor.unreadable.first() {
+            let subject = format!("all after {}", format_ms(point.taken_ms));
+            let detail = format!("later cuts cannot be read ({}): {error}", cursor.unreadable.len());
+            losses.push(Loss::new(LossKind::RemovedRecords, subject, detail));
+        }
+
+        let source = &self.wanted.source;
+        let mut choice = None;
+        if losses.check(&source.full_consent()).is_err() && source.backup.is_none() {
+            if !is_whole {
+                choice = Some(self.earlier_choice(cursor).await?);
+            } else if !cursor.unreadable.is_empty() {
+                choice = Some(offer(&point));
+            }
+        }
+        Ok(Found { file, point, remarks, losses, choice })
+    }
+
+    /// The next readable cut that fits, with its wanted part.
+    async fn next(&self, cursor: &mut Cursor) -> Result<Option<(File, Point)>> {
         let lead = self.lead;
-        let mut wanted = self.wanted.clone();
-        // One for each cut that is passed over.
-        let mut flaws = Vec::new();
-        let mut newest_incomplete = None;
-        for file in self.candidates().await? {
+        let Cursor { wanted, files, unreadable } = cursor;
+        for file in files {
+            let listed_ms = file.round.cast_signed();
             let point = match lead.patiently(async || lead.shared.read_point_unless_lost(&file).await).await? {
                 Ok(point) => point,
                 // Cuts are thinned out during the search.
                 Err(Lost(Error::Missing(_))) if lead.check_kept(&file).await.is_err() => return Err(Error::Moved),
-                Err(Lost(_)) if wanted.ends_before(file.round.cast_signed()) => continue,
+                Err(Lost(_)) if wanted.ends_before(listed_ms) => continue,
                 Err(Lost(error)) => {
-                    flaws.push(error.to_string());
+                    unreadable.push((file, error));
                     continue;
                 }
             };
-            wanted.admit_listed(file.round.cast_signed(), &point);
-            let Some(point) = wanted.part_of(point) else { continue };
-            wanted.stay_with(&point);
-            if !flaws.is_empty() && !has_records(&point) {
-                continue;
-            }
-            self.check_readable_here(&point)?;
 
-            let mut faults = self.inspector.faults_of(&point).await?;
-            if PlantedBug::UncheckedRestores.is_planted() {
-                faults.clear();
+            wanted.admit_listed(listed_ms, &point);
+            if let Some(part) = wanted.part_of(point) {
+                wanted.stay_with(&part);
+                return Ok(Some((file, part)));
             }
-            let flaw = match faults.first() {
-                Some(fault) if !wanted.source.accepts_loss => {
-                    format!("the cut of {} lacks {fault}", format_ms(point.taken_ms))
-                }
-                _ => return Ok(self.found(file, point, &flaws, faults)),
-            };
-            lead.check_kept(&file).await?;
-            if newest_incomplete.is_none() && wanted.source.consent.accepts(LossKind::RemovedRecords) {
-                newest_incomplete = Some(self.found(file, point, &flaws, faults));
-            }
-            flaws.push(flaw);
         }
+        Ok(None)
+    }
 
-        if let Some(found) = newest_incomplete {
-            return Ok(found);
+    async fn earlier_choice(&mut self, mut cursor: Cursor) -> Result<String> {
+        // Nobody has named an earlier cut yet, so a disputed one is not offered.
+        while let Some((file, point)) = self.next(&mut cursor).await? {
+            let is_of_use = has_records(&point) && !point.has_rival && is_whole(&point, &self.losses_of(&point));
+            if is_of_use && self.faults_of(&file, &point).await?.is_empty() {
+                return Ok(offer(&point));
+            }
         }
-        let newest_flaw = flaws.into_iter().next();
-        Err(newest_flaw.map_or_else(|| wanted.nothing_fits(), |flaw| Refusal::NothingWhole { flaw }).into())
+        Ok("no earlier cut with records is whole".to_owned())
+    }
+
+    /// The offsets that the cut names, and the store lacks.
+    async fn faults_of(&mut self, file: &File, point: &Point) -> Result<Vec<Loss>> {
+        let faults = self.inspector.faults_of(point).await?;
+        if faults.is_empty() || PlantedBug::UncheckedRestores.is_planted() {
+            return Ok(Vec::new());
+        }
+        self.lead.check_kept(file).await?;
+        Ok(faults)
+    }
+
+    fn losses_of(&self, point: &Point) -> Losses {
+        let source = &self.wanted.source;
+        let mut losses = point.losses();
+        if !self.wanted.is_cluster() {
+            losses.extend(losses::of_named_topic(point));
+        }
+        if point.has_rival && source.at_ms.is_none() && source.backup.is_none() {
+            losses.push(losses::of_rival());
+        }
+        losses
     }
 
     fn check_readable_here(&self, point: &Point) -> Result<(), Refusal> {
@@ -118,8 +177,7 @@ impl<'a, S: Site> Search<'a, S> {
         Ok(())
     }
 
-    /// `flaws` are those of the later cuts, and `faults` the cut's own.
-    fn found(&self, file: File, point: Point, flaws: &[String], faults: Vec<Loss>) -> Found {
+    fn remarks(&self, file: &File, faults: &[Loss]) -> Vec<String> {
         let mut remarks = Vec::from_iter(self.namesakes_remark.clone());
         if !self.wanted.is_cluster() && self.wanted.source.backup.is_none() && file.kind == Kind::Backups {
             let bound = if self.wanted.source.at_ms.is_some() { " up to that time" } else { "" };
@@ -130,15 +188,18 @@ impl<'a, S: Site> Search<'a, S> {
                 "a fetch of lost offsets fails; move consumers past them, or use `thalweg topic trim`".to_owned(),
             );
         }
-
-        let mut losses = Losses::from_iter(faults);
-        if let Some(flaw) = flaws.first() {
-            let subject = format!("all after {}", format_ms(point.taken_ms));
-            let detail = format!("later cuts are passed over ({}), because they are not whole: {flaw}", flaws.len());
-            losses.push(Loss::new(LossKind::RemovedRecords, subject, detail));
-        }
-        Found { file, point, remarks, losses }
+        remarks
     }
+}
+
+/// A setting that may split transactions does so in every cut, so an earlier one is no way around it.
+fn is_whole(point: &Point, losses: &Losses) -> bool {
+    point.is_whole() && losses.iter().all(|loss| loss.kind == LossKind::SplitTransactions)
+}
+
+fn offer(point: &Point) -> String {
+    let date = format_ms(point.taken_ms);
+    format!("the other choice is `--at {}`, the newest whole cut, which lacks all after {date}", point.taken_ms)
 }
 
 fn has_records(point: &Point) -> bool {
@@ -164,7 +225,7 @@ pub(crate) async fn list_cuts<S: Site>(shared: &Shared<S>, cluster: Option<Strin
             cuts.push(ListedCut {
                 taken_ms: point.taken_ms,
                 topics: point.topics.len(),
-                stale_partitions: point.stale_count(),
+                stale_partitions: point.lack_count(),
             });
         }
     }

@@ -8,7 +8,7 @@ use thalweg_text::time::format_ms;
 use uuid::Uuid;
 
 use crate::Error;
-use crate::point::Point;
+use crate::point::{Point, Split};
 
 /// A refusal offers this many topics of one name.
 const NAMESAKES_MAX: usize = 10;
@@ -33,11 +33,8 @@ pub(super) enum Refusal {
     NothingFits { condition: String },
     #[error("several topics have had the name `{name}`; choose one with --id or --at: {choices}")]
     Namesakes { name: String, choices: String },
-    #[error(
-        "nothing whole is there to restore: {flaw}; wait for the objects, or take the rest with \
-         `--accept removed-records`"
-    )]
-    NothingWhole { flaw: String },
+    #[error("no cut that fits can be read: {problem}")]
+    NothingReadable { problem: String },
     #[error("the cut needs the key {0:08x}, which thalweg.remote.key.file lacks")]
     LacksKey(u32),
     #[error("that name is reserved for an internal topic; choose another with --as")]
@@ -95,7 +92,13 @@ impl Wanted {
 
         let wanted_id = self.source.topic_id;
         point.topics.retain(|topic| topic.name == *saved_name && (wanted_id.is_none() || topic.id == wanted_id));
-        point.topics.first_mut()?.name.clone_from(restored_name);
+        let topic = point.topics.first_mut()?;
+        topic.name.clone_from(restored_name);
+        // The partitions that other topics lack do not concern this one.
+        if topic.may_split == Some(Split::Lacking) && !topic.is_stale() {
+            topic.may_split = None;
+        }
+
         for topics in point.groups.values_mut() {
             *topics = topics.remove(saved_name).map(|offsets| (restored_name.clone(), offsets)).into_iter().collect();
         }
@@ -151,7 +154,7 @@ impl<'a> Namesakes<'a> {
         let Some(id) = topic.id else { return };
         if self.found.len() < NAMESAKES_MAX && self.found.iter().all(|known| known.id != id) {
             let offsets = topic.partitions.iter().map(|partition| partition.end - partition.start).sum();
-            let is_chosen = topic.is_restored && topic.partitions.iter().all(|partition| partition.stale.is_none());
+            let is_chosen = topic.is_restored && !topic.is_stale();
             self.found.push(Namesake { id, taken_ms: point.taken_ms, offsets, is_chosen });
         }
     }

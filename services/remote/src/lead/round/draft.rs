@@ -12,7 +12,7 @@ use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_storage::io::PlantedBug;
 
-use crate::point::{Catalog, SavedPartition, Stale, Ties};
+use crate::point::{Catalog, SavedPartition, Stale};
 use crate::{Error, Result};
 
 /// The records of a topic that a cut has.
@@ -75,6 +75,8 @@ pub(super) struct Draft {
     /// The nodes that answer.
     pub(super) nodes: Vec<i32>,
     pub(super) topics: BTreeMap<String, Coverage>,
+    /// Those among them that only tiering keeps in the store.
+    pub(super) excluded: BTreeSet<String>,
     pub(super) wanted: BTreeMap<GroupId, Wanted>,
     pub(super) saved: BTreeMap<GroupId, SavedPartition>,
     /// Also those of the coordinators' partitions.
@@ -86,8 +88,6 @@ pub(super) struct Draft {
     pub(super) commits: Vec<thalweg_messages::link::Commit>,
     /// The groups that have members.
     pub(super) active_groups: BTreeSet<String>,
-    /// As the file has them if nothing is in trouble.
-    pub(super) ties: Ties,
 }
 
 impl Wanted {
@@ -117,11 +117,6 @@ impl Draft {
     pub(super) fn add_trouble(&mut self, group: GroupId, trouble: Trouble) {
         self.wanted.remove(&group);
         self.troubles.entry(group).or_insert(trouble);
-    }
-
-    pub(super) fn name_of(&self, group: GroupId) -> String {
-        let named = self.image.groups.get(&group);
-        named.map_or_else(|| "a deleted partition".to_owned(), |(topic, index)| format!("{topic}-{index}"))
     }
 
     /// The Raft groups whose uploads a trim, retention or compaction may have overtaken.

@@ -27,7 +27,7 @@ fn mirrors<'a>(image: &'a ClusterImage, link: &'a Link) -> impl Iterator<Item = 
 }
 
 /// The partitions that the draft takes from the link's cut.
-pub(super) fn groups_of(draft: &Draft, link: &Link) -> Vec<GroupId> {
+fn groups_of(draft: &Draft, link: &Link) -> Vec<GroupId> {
     let covered = mirrors(&draft.image, link).filter(|(topic, _)| draft.topics.contains_key(&*topic.name));
     covered.flat_map(|(topic, _)| &topic.partitions).map(|info| info.group).collect()
 }

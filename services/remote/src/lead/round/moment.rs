@@ -1,4 +1,6 @@
-//! Reads one moment of the cluster into a draft, and the ties of the commits before it.
+//! Reads one moment of the cluster into a draft.
+
+use std::collections::BTreeSet;
 
 use thalweg_messages::link::{CommitQuery, CutStep};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -6,10 +8,8 @@ use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cluster::Cluster;
 use thalweg_service::cut::{Rounds, ask, partitions};
 
-use super::carry::RecentTies;
 use super::draft::{Coverage, Draft, Trouble, Wanted};
 use crate::Result;
-use crate::point::{Mark, Point};
 
 pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
     let image = cluster.image();
@@ -18,6 +18,12 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
         image.topics.values().filter_map(|topic| Some((topic.name.to_string(), Coverage::of(topic, &settings)?)));
     let mut draft =
         Draft { image: image.clone(), taken_ms: cluster.date_ms(), topics: covered.collect(), ..Draft::default() };
+
+    for topic in image.topics.values().filter(|topic| draft.topics.contains_key(&*topic.name)) {
+        if !settings.topic_config(&topic.configs).backup_enable {
+            draft.excluded.insert(topic.name.to_string());
+        }
+    }
 
     let topics = topics_with(&draft, None);
     let starts = Rounds::read_starts(cluster, &image, &topics).await;
@@ -72,26 +78,14 @@ fn judge_groups(rounds: &mut Rounds, draft: &mut Draft) {
 
 fn judge_transactions(rounds: Rounds, draft: &mut Draft) {
     let image = draft.image.clone();
-    for info in partitions(&image, TRANSACTIONS_TOPIC) {
-        match rounds.mark(info) {
-            Some(offset) => {
-                let mark = Mark { incarnation: info.recovery.incarnation.0, offset };
-                draft.ties.marks.insert(info.group.0, mark);
-            }
-            None => draft.add_trouble(info.group, Trouble::NoLeader),
-        }
+    for info in partitions(&image, TRANSACTIONS_TOPIC).filter(|info| rounds.mark(info).is_none()) {
+        draft.add_trouble(info.group, Trouble::NoLeader);
     }
 
     for group in rounds.held.rest.unmarked {
         if is_in_cut(draft, group) {
             draft.add_trouble(GroupId(group), Trouble::Unmarked);
         }
-    }
-
-    // These decisions may precede the marks, while their markers follow the cut.
-    for mut set in rounds.held.rest.ties {
-        set.retain(|group| is_in_cut(draft, *group));
-        draft.ties.sets.push(set);
     }
 }
 
@@ -100,23 +94,9 @@ fn is_in_cut(draft: &Draft, group: u64) -> bool {
     named.is_some_and(|(topic, _)| &**topic == OFFSETS_TOPIC || draft.topics.contains_key(&**topic))
 }
 
-/// Asks the transaction coordinators for their commits since the previous cut.
-pub(super) async fn read_ties(cluster: &impl Cluster, draft: &Draft, previous: Option<&Point>) -> RecentTies {
-    let image = &draft.image;
-    let mut from = Vec::new();
-    for info in partitions(image, TRANSACTIONS_TOPIC) {
-        let mark = previous.and_then(|point| point.ties.marks.get(&info.group.0)).copied().unwrap_or_default();
-        if mark.incarnation == info.recovery.incarnation.0 && !draft.troubles.contains_key(&info.group) {
-            from.push((info.group.0, mark.offset));
-        }
-    }
-
-    let step = CutStep::Ties { topics: topics_with(draft, Some(OFFSETS_TOPIC)), from };
-    let findings = ask(cluster, image, &draft.nodes, step).await;
-    let unread = partitions(image, TRANSACTIONS_TOPIC).filter(|info| findings.leader(info).is_none());
-    RecentTies {
-        unread: unread.map(|info| info.group).collect(),
-        sets: findings.rest.ties,
-        without_transactions: findings.rest.without_transactions.into_iter().map(GroupId).collect(),
-    }
+/// The partitions whose leaders know no transactional producer.
+pub(super) async fn read_plain(cluster: &impl Cluster, draft: &Draft) -> BTreeSet<GroupId> {
+    let step = CutStep::Ties { topics: topics_with(draft, None), from: Vec::new() };
+    let findings = ask(cluster, &draft.image, &draft.nodes, step).await;
+    findings.rest.without_transactions.into_iter().map(GroupId).collect()
 }

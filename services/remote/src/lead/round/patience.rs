@@ -1,4 +1,4 @@
-//! How long a partition in trouble may take to recover, as by an election, before it is carried forward. Sans-IO.
+//! How long a partition in trouble may take to recover, as by an election, before a cut goes without it. Sans-IO.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,4 @@
-//! Each topic has one partition. In the cut at the date N, a fresh partition ends at N, and the group has read `input`
-//! up to N - 5.
+//! Each topic has one partition, which ends at 20. The group has read `input` up to 15.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
@@ -7,15 +6,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use thalweg_messages::link::{Bounds, End, GroupOffset};
+use thalweg_messages::loss::LossKind;
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_raft_types::{GroupId, Term};
 use uuid::Uuid;
 
-use super::carry::{RecentTies, assemble};
+use super::content::assemble;
 use super::draft::{Coverage, Draft, Trouble, Wanted};
 use crate::Error;
-use crate::point::{Catalog, Mark, Point, SavedPartition};
+use crate::point::{Catalog, Part, Point, SavedPartition, Split};
 
 const TOPICS: [&str; 4] = ["a", "b", "c", "input"];
 
@@ -38,7 +38,8 @@ fn group(topic: &str) -> GroupId {
     image().topic(topic).unwrap().partitions[0].group
 }
 
-fn draft(date: i64, offline: &[&str]) -> Draft {
+fn draft(offline: &[&str]) -> Draft {
+    let date = 20;
     let mut draft = Draft { image: Arc::new(image()), taken_ms: date, ..Draft::default() };
     for topic in TOPICS {
         draft.topics.insert(topic.to_owned(), Coverage::UpToCut);
@@ -51,103 +52,82 @@ fn draft(date: i64, offline: &[&str]) -> Draft {
 
     let committed = GroupOffset { offset: date - 5, metadata: String::new(), has_epoch: false };
     draft.groups.entry("app".to_owned()).or_default().insert("input".to_owned(), [(0, committed)].into());
-    draft.ties.marks.insert(group(TRANSACTIONS_TOPIC).0, Mark { incarnation: 0, offset: date });
     draft
 }
 
-fn commits(sets: &[&[&str]]) -> RecentTies {
-    let sets = sets.iter().map(|set| set.iter().map(|topic| group(topic).0).collect()).collect();
-    RecentTies { sets, ..RecentTies::default() }
-}
-
-fn first_cut() -> Point {
-    assemble(draft(10, &[]), None, commits(&[]))
+/// Only `a` and `b` have transactions.
+fn cut(draft: Draft) -> Point {
+    assemble(draft, &["c", "input"].map(group).into())
 }
 
 fn ends(point: &Point) -> Vec<i64> {
     point.partitions().map(|partition| partition.end).collect()
 }
 
-fn committed(point: &Point) -> i64 {
-    point.groups["app"]["input"][&0].offset
+fn splits(point: &Point) -> Vec<Option<Split>> {
+    point.topics.iter().map(|topic| topic.may_split).collect()
+}
+
+fn kinds(point: &Point) -> Vec<LossKind> {
+    point.losses().kinds().into_iter().collect()
 }
 
 #[test]
-fn tied_partitions_stay_stale_until_the_trouble_ends() {
-    let second = assemble(draft(20, &["a"]), Some(&first_cut()), commits(&[&["a", "b"], &["c", "input"]]));
-    assert_eq!(ends(&second), [10, 10, 20, 20]);
-
-    let third = assemble(draft(30, &["a"]), Some(&second), commits(&[&["b", "c"]]));
-    assert_eq!(ends(&third), [10, 10, 20, 30]);
-    assert_eq!(third.oldest_ms(None), 10);
-
-    let fourth = assemble(draft(40, &["c"]), Some(&third), commits(&[]));
-    assert_eq!(ends(&fourth), [10, 10, 20, 40]);
-
-    let fifth = assemble(draft(50, &["input"]), Some(&fourth), commits(&[]));
-    assert_eq!(ends(&fifth), [50, 50, 50, 40]);
-    assert!(fifth.ties.sets.is_empty());
+fn a_cut_without_trouble_is_whole() {
+    let point = cut(draft(&[]));
+    assert!(point.is_whole() && point.losses().is_empty() && point.lacking_parts().is_empty());
+    assert_eq!(point.groups["app"]["input"][&0].offset, 15);
 }
 
 #[test]
-fn a_topic_that_was_left_out_gives_no_copy() {
-    let mut without_a = draft(10, &[]);
-    without_a.topics.remove("a");
-    let first = assemble(without_a, None, commits(&[]));
+fn a_cut_names_the_partition_that_it_lacks_and_the_topics_that_this_may_split() {
+    let point = cut(draft(&["a"]));
+    assert_eq!(ends(&point), [0, 20, 20, 20]);
+    assert_eq!(splits(&point), [Some(Split::Lacking), Some(Split::Lacking), None, None]);
+    assert_eq!(kinds(&point), [LossKind::StalePartitions, LossKind::SplitTransactions]);
 
-    let second = assemble(draft(20, &["a"]), Some(&first), commits(&[]));
-    assert!(second.stale_remarks()[0].starts_with("a-0 is stale and empty"));
+    let lacks = point.lacks();
+    assert!(lacks[0].starts_with("a-0 is stale and empty: ") && lacks[1].starts_with("a, b: "), "{lacks:?}");
+
+    let topic = Uuid::from_u128(1);
+    let parts = [Part::Cluster, Part::Topic(topic), Part::Partition { topic, index: 0 }];
+    assert_eq!(point.lacking_parts(), parts.into());
 }
 
 #[test]
-fn unknown_commits_tie_all_with_transactions_until_they_are_known() {
-    let coordinator = group(TRANSACTIONS_TOPIC);
-    let without_transactions = ["c", "input", OFFSETS_TOPIC].map(group).into();
-    let unknown = RecentTies { sets: Vec::new(), unread: vec![coordinator], without_transactions };
+fn a_coordinator_in_trouble_makes_a_cut_partial() {
+    let without_transactions = cut(draft(&[TRANSACTIONS_TOPIC]));
+    assert!(!without_transactions.is_whole());
+    assert_eq!(kinds(&without_transactions), [LossKind::SplitTransactions]);
 
-    let second = assemble(draft(20, &["a"]), Some(&first_cut()), unknown);
-    assert_eq!(ends(&second), [10, 10, 20, 20]);
-    assert_eq!(second.ties.marks[&coordinator.0].offset, 10);
-
-    let third = assemble(draft(30, &["a"]), Some(&second), commits(&[&["b"]]));
-    assert_eq!(ends(&third), [10, 30, 30, 30]);
+    let without_groups = cut(draft(&[OFFSETS_TOPIC]));
+    assert!(!without_groups.is_whole());
+    assert_eq!(kinds(&without_groups), [LossKind::MissingOffsets, LossKind::SplitTransactions]);
 }
 
 #[test]
-fn offsets_stay_with_their_results_and_keep_their_input() {
-    for (input_start, input_end) in [(5, 20), (6, 10)] {
-        let mut draft = draft(20, &["a"]);
-        draft.saved.get_mut(&group("input")).unwrap().start = input_start;
+fn an_excluded_topic_never_makes_a_cut_partial() {
+    let mut left_out = draft(&[]);
+    left_out.topics.remove("a");
+    assert!(cut(left_out).is_whole());
 
-        let point = assemble(draft, Some(&first_cut()), commits(&[&["a", OFFSETS_TOPIC]]));
-        assert_eq!(ends(&point), [10, 20, 20, input_end]);
-        assert_eq!(committed(&point), 5);
-    }
+    let mut only_tiered = draft(&["a"]);
+    only_tiered.excluded.insert("a".to_owned());
+    let point = cut(only_tiered);
+    assert!(point.is_whole());
+    assert_eq!(kinds(&point), [LossKind::StalePartitions], "a restore still names the empty partition");
 }
 
 #[test]
-fn results_do_not_outrun_a_stale_input() {
-    let cut_at = |date, recent| assemble(draft(date, &["input"]), Some(&first_cut()), recent);
+fn a_topic_without_uploads_may_split_only_beside_another_partition() {
+    let mut draft = draft(&[]);
+    draft.topics.insert("a".to_owned(), Coverage::Uploaded);
+    let mut point = cut(draft);
+    assert!(point.is_whole());
+    assert_eq!(kinds(&point), [LossKind::SplitTransactions]);
 
-    let within_copy = cut_at(15, commits(&[&["a", OFFSETS_TOPIC]]));
-    assert_eq!((ends(&within_copy), committed(&within_copy)), (vec![15, 15, 15, 10], 10));
-
-    let beyond_copy = cut_at(16, commits(&[&["a", OFFSETS_TOPIC]]));
-    assert_eq!((ends(&beyond_copy), committed(&beyond_copy)), (vec![10, 16, 16, 10], 5));
-
-    let without_transactions = cut_at(16, commits(&[]));
-    assert_eq!((ends(&without_transactions), committed(&without_transactions)), (vec![16, 16, 16, 10], 5));
-}
-
-#[test]
-fn a_topic_takes_no_copy_from_an_earlier_one_of_its_name() {
-    let mut first = first_cut();
-    first.topics[3].id = Some(Uuid::max());
-
-    let second = assemble(draft(20, &["input"]), Some(&first), commits(&[]));
-    assert_eq!(ends(&second), [20, 20, 20, 0]);
-    assert!(second.groups.is_empty());
-    assert!(second.stale_remarks()[0].starts_with("input-0 is stale and empty: "));
+    point.topics.truncate(1);
+    assert_eq!(kinds(&point), []);
 }
 
 #[test]

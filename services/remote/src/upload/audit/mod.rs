@@ -111,7 +111,7 @@ impl<S: Site> Auditor<S> {
     async fn audit(&self, due: &[Standing]) -> Result<()> {
         let number = self.number.get();
         let mut pass = Pass::over(&self.uploader, due);
-        let mut outcome = Ok(());
+        let mut outcome = crate::recovery::audit_heads(&self.uploader.shared, due).await;
         let mut unfinished: Vec<_> = due.iter().map(|leader| (leader, Losses::default())).collect();
         while !unfinished.is_empty() {
             for (leader, mut losses) in std::mem::take(&mut unfinished) {

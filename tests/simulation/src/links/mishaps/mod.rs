@@ -150,7 +150,7 @@ fn the_checks_find_planted_bugs_in_mishaps() {
         (PlantedBug::UnauditedObjects, Mishap::LostObject, "is not uploaded again"),
         (PlantedBug::UncheckedRestores, Mishap::LaggingBucket, "the store lacks"),
         (PlantedBug::AllOrNothingCuts, Mishap::OfflinePartition, "beside an offline partition, no cut"),
-        (PlantedBug::UntiedPartitions, Mishap::OfflinePartition, "after a restore, the cut "),
+        (PlantedBug::UnnamedLacks, Mishap::OfflinePartition, "offset without its results"),
     ] {
         let finds = |seed| {
             let mut draw = Draw::plain(seed, Features::of(&[Feature::Transactions])).with_mishap(mishap);

@@ -1,19 +1,24 @@
-//! A cut is one moment, and one partition's trouble stops only that partition.
+//! A cut is one moment, and one partition's trouble stops no cut. A restore gives a state that existed.
 
 use std::time::Duration;
 
 use futures::FutureExt as _;
 use thalweg_messages::link::{CutStep, GroupOffset, Stage};
+use thalweg_messages::loss::LossKind;
+use thalweg_messages::remote::Source;
 use thalweg_replica::replication::cut::survey;
 use thalweg_service::cluster::Cluster as _;
 
 use crate::draw::{Draw, Feature, Features};
+use crate::links::cuts::offered_ms;
 use crate::links::sites::Sites;
 use crate::links::{EAST, RESTORED_CUT, TOPICS, Twist, WEST};
 use crate::model::Verdict;
 use crate::run::HOSTS;
 
 const TRIMMER: &str = "linked-trimmer";
+/// Reads the first topic, and has its results in the second. It uses no transactions.
+const BILLER: &str = "linked-biller";
 /// Longer than a commit and its deletion, and shorter than a request's timeout.
 const SLOW_UPLOAD_TIME: Duration = Duration::from_millis(1200);
 const TRIMMED_CUTS: usize = 3;
@@ -43,19 +48,25 @@ pub(super) fn trims(sites: &mut Sites) -> Verdict {
         if start > offset {
             return Err(format!("the restored log starts at {start}, after its group's offset {offset}"));
         }
-        sites.check_moment(WEST, records)
+        if cut.is_whole { sites.check_moment(WEST, records) } else { Ok(()) }
     })
 }
 
 fn trim(sites: &mut Sites) -> Verdict {
+    let offset = commit_end(sites, TRIMMER)?;
+    sites.delete_records_before(offset);
+    Ok(())
+}
+
+/// Returns the end of the first topic, which the group has committed.
+fn commit_end(sites: &mut Sites, group: &'static str) -> Result<i64, String> {
     let offset = sites.records(EAST, TOPICS[0]).end();
     sites.operate(EAST, move |site| async move {
         let position = GroupOffset { offset, metadata: String::new(), has_epoch: false };
         let offsets = [(TOPICS[0].to_owned(), [(0, position)].into())].into();
-        site.commit(TRIMMER, &offsets).await.map(drop)
+        site.commit(group, &offsets).await.map(drop)
     })?;
-    sites.delete_records_before(offset);
-    Ok(())
+    Ok(offset)
 }
 
 /// The second site takes cuts of its mirrors, and the first restores one.
@@ -73,11 +84,12 @@ pub(super) fn standby(sites: &mut Sites) -> Verdict {
     sites.restore_whole_cut(WEST, cut)
 }
 
-/// The second topic's only replica goes down, right after a transaction has tied it to the first.
+/// The second topic's only replica goes down, right after it has taken the results of some applications.
 pub(super) fn offline_partition(sites: &mut Sites) -> Verdict {
     let host = sites.runs[EAST].below(HOSTS.len());
     sites.reassign(TOPICS[1], &[host])?;
-    sites.next_cut(EAST)?;
+    sites.until("the second topic stays empty", |sites| sites.records(EAST, TOPICS[1]).end() > 0)?;
+    sites.fresh_cut(EAST)?;
 
     let has_transactions = sites.features.has(Feature::Transactions);
     if has_transactions {
@@ -87,14 +99,34 @@ pub(super) fn offline_partition(sites: &mut Sites) -> Verdict {
         let before = count(sites);
         sites.until("no transaction commits", |sites| count(sites) > before)?;
     }
+    let results_end = sites.records(EAST, TOPICS[1]).end();
+    commit_end(sites, BILLER)?;
     sites.take_away(host)?;
 
     sites.churn(30)?;
     let written = sites.records(EAST, TOPICS[0]).end();
-    let cut = sites.fresh_cut(EAST).map_err(|what| format!("beside an offline partition, {what}"))?;
-    let records = sites.restore_cut(EAST, cut)?;
-    if !has_transactions && records[0].end() < written {
-        return Err(format!("an offline partition holds another at {}, before {written}", records[0].end()));
+    sites.fresh_cut(EAST).map_err(|what| format!("beside an offline partition, {what}"))?;
+
+    let source = Source { cluster: Some(EAST.to_string()), ..Source::default() };
+    let (of_healthy, of_offline) = sites.sheltered(WEST, |sites| {
+        sites.start()?;
+        Ok::<_, String>((sites.plan(WEST, &source, 0)?, sites.plan(WEST, &source, 1)?))
+    })?;
+    let healthy_end = of_healthy.cut.unwrap().topics[0].partitions[0].1;
+    if healthy_end < written || of_healthy.losses.kinds().contains(&LossKind::StalePartitions) {
+        return Err(format!("an offline partition holds another at {healthy_end}, before {written}"));
+    }
+
+    // The operator accepts no loss, and so takes the offered cut if the plan has one.
+    let at_ms = match offered_ms(&of_offline) {
+        Some(offered_ms) => offered_ms,
+        None if of_offline.losses.is_empty() => of_offline.cut.unwrap().taken_ms,
+        None => return Err(format!("no whole cut is offered: {:?}", of_offline.remarks)),
+    };
+    let records = sites.restore_at(EAST, Some(at_ms))?.records;
+    let has_billed = sites.sheltered(WEST, |sites| sites.committed_offset(WEST, BILLER, RESTORED_CUT[0]))?.is_some();
+    if has_billed && records[1].end() < results_end {
+        return Err(format!("a restore has a group's offset without its results up to {results_end}"));
     }
     sites.check_moment(WEST, records)?;
 
