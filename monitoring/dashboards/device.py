@@ -152,7 +152,7 @@ DASHBOARD = board(
             Unit.SECONDS,
             {
                 "age": CLUSTER.max("remote_cut_age_seconds"),
-                "stale partitions": CLUSTER.max("remote_stale_age_seconds"),
+                "newest whole cut": CLUSTER.max("remote_stale_age_seconds"),
                 "interval": CLUSTER.max("remote_cut_interval_seconds"),
             },
         ),

@@ -409,7 +409,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The backup of some partitions of cluster {{ $labels.cluster }} is overdue by {{ $value | humanizeDuration }}.
+          summary: A whole cut of cluster {{ $labels.cluster }} is overdue by {{ $value | humanizeDuration }}.
           runbook: monitoring/runbooks.md#thalwegremotepartitionsstale
 
       - alert: ThalwegRemoteRecordsUnreadable

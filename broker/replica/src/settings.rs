@@ -126,17 +126,6 @@ pub fn endpoints(config: &Config) -> Vec<Endpoint> {
     config.listeners.iter().map(told).collect()
 }
 
-/// The time for which `__transaction_state` stays uncompacted, because a cut reads the commits after the previous one.
-pub(crate) fn ties_kept_ms(config: &Config) -> i64 {
-    const INTERVALS: u32 = 10;
-    const TIME_MAX: Duration = Duration::from_secs(24 * 3600);
-
-    match config.remote.cut_interval {
-        Some(interval) if config.remote.is_enabled => milliseconds(interval.saturating_mul(INTERVALS).min(TIME_MAX)),
-        _ => 0,
-    }
-}
-
 pub fn log_config(topic: &TopicConfig) -> LogConfig {
     let (ms, bytes) = topic.local_retention();
     LogConfig {

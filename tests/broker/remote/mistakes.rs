@@ -99,6 +99,27 @@ fn running_consumers_continue_at_the_restored_offsets() {
 }
 
 #[test]
+fn a_restore_stops_at_an_unreadable_cut() {
+    let dir = scratch_dir();
+    let (mut old_node, old) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    old.run("topic create orders");
+    old.write("orders", &numbers(0..3));
+    old.run("backup create first");
+    old.write("orders", &numbers(3..6));
+    old.run("backup create second");
+    old_node.kill9();
+    for file in stored(dir.path(), "cuts").into_iter().chain(stored(dir.path(), "backups").into_iter().max()) {
+        std::fs::write(file, "damaged").unwrap();
+    }
+
+    let (_node, site) = one_with(in_dir(dir.path()));
+    let refusal = site.try_run("cluster restore").unwrap_err();
+    assert!(refusal.contains("later cuts cannot be read") && refusal.contains("`--at "), "{refusal}");
+    site.run("cluster restore --accept removed-records");
+    assert_eq!(site.read("orders", 0), numbers(0..3));
+}
+
+#[test]
 fn a_lagging_replica_of_the_store_gives_its_newest_whole_cut_and_is_only_read() {
     let replica = scratch_dir();
     let (mut old_node, old) = one_with(in_dir(replica.path()).settings(&[NO_CUTS]));

@@ -212,10 +212,7 @@ impl Partition {
         let restored =
             |origin: &Arc<Origin>| Some((origin.seed, KafkaOffset(*origin.ends.get(self.index() as usize)?)));
         (self.origin, self.is_attached) = (topic.origin.as_ref().and_then(restored), true);
-        let mut log_config = self.held_for_link(settings::log_config(&self.config));
-        if *topic.name == *thalweg_coordinator::transaction::STATE_TOPIC {
-            log_config.min_compaction_lag_ms = log_config.min_compaction_lag_ms.max(settings::ties_kept_ms(config));
-        }
+        let log_config = self.held_for_link(settings::log_config(&self.config));
         self.log.borrow_mut().set_config(log_config);
         self.adopt_leadership(info);
         self.replicas.clone_from(&info.replicas);

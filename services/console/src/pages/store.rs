@@ -48,7 +48,7 @@ fn notices(status: &StoreStatus) -> Vec<Notice> {
     let unnamed_objects: u64 = status.nodes.iter().map(|node| node.unnamed_objects).sum();
     let unnamed = (unnamed_objects > 0).then(|| {
         Notice::new(Tone::Warn, &format!("The store has {} that nothing names", format::count(unnamed_objects as usize, "object")))
-            .says("Interrupted uploads and recoveries leave such objects. They go after `thalweg.remote.unnamed.retention.ms`.")
+            .says("Interrupted uploads and recoveries leave such objects. They go after `thalweg.remote.unnamed.retention.ms`, but after a recovery only with `thalweg remote expire-unnamed`.")
     });
     problems.chain(paused).chain(unnamed).collect()
 }
@@ -82,9 +82,15 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let seconds = |ms: u64| ms as f64 / 1000.0;
     let interval = status.cut_interval_ms.map(|ms| format!("one every {}", format::duration(seconds(ms))));
     let cut = Cell::seconds(status.cut_age_ms.map(seconds)).note(interval.as_deref().unwrap_or("cuts are off"));
+    let whole_cut = match visit.image().remote.cut.filter(|cut| cut.stale_partitions > 0) {
+        Some(partial) => Cell::time(partial.oldest_ms).note("all later cuts are partial"),
+        None if status.cut_age_ms.is_some() => Cell::text("the newest cut"),
+        None => Cell::text("none"),
+    };
     let summary = facts([
         ("Address", Cell::code(&status.url)),
         ("Age of the newest cut", cut),
+        ("Newest whole cut", whole_cut),
         ("In the store", Cell::bytes(Some(nodes.iter().map(|it| it.remote_bytes as f64).sum()))),
     ]);
     let page = Page::new("Store").notices(notices(&status)).block(summary).block(table.section().html(visit));

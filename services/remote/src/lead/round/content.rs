@@ -27,7 +27,11 @@ pub(super) fn assemble(mut draft: Draft, plain: &BTreeSet<GroupId>) -> Point {
         if !saved.is_left_out {
             let has_transactions = topic.partitions.iter().any(|info| !plain.contains(&info.group));
             let by_setting = split_by_setting(&image, topic, &saved);
-            saved.may_split = if has_transactions { by_trouble.or(by_setting) } else { by_setting };
+            saved.may_split = match by_trouble.filter(|_| has_transactions) {
+                Some(Split::Coordinator) => Some(Split::Coordinator),
+                // The restore of one topic ignores what others lack, but not the topic's own setting.
+                lacking => by_setting.or(lacking),
+            };
         }
         topics.push(saved);
     }
