@@ -51,7 +51,7 @@ pub use roster::Roster;
 pub use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;
 use thalweg_coordinator::MonotonicMs;
-use thalweg_model::config::{Config, TopicConfig};
+use thalweg_model::config::TopicConfig;
 use thalweg_model::metadata::{Fence, Leader, Leadership, Mirror, Origin, Topic};
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_protocol::error::ErrorCode;
@@ -188,7 +188,7 @@ impl Partition {
     }
 
     /// Applies the topic's settings and replica assignment from the image.
-    pub fn attach(&mut self, topic: &Arc<Topic>, resolved: Rc<TopicConfig>, config: &Config) {
+    pub fn attach(&mut self, topic: &Arc<Topic>, resolved: Rc<TopicConfig>) {
         let Some(info) = topic.partition(PartitionIndex(self.index())).filter(|info| info.group == self.group) else {
             return;
         };

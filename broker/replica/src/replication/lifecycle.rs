@@ -91,7 +91,7 @@ pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) 
     let attach = |partition: &mut Partition| {
         // A leader without an image has announced only itself.
         let announced = partition.leads().then(|| partition.in_sync());
-        partition.attach(topic, resolved, &settings);
+        partition.attach(topic, resolved);
         announced.is_some_and(|announced| announced != partition.in_sync())
     };
     let Some(is_notice_outdated) = host.replicas().with(group, attach) else { return };
