@@ -16,6 +16,19 @@ use crate::spared::{SparedItem, SparedRequest};
 pub const API_KEY: i16 = 20_000;
 pub const VERSION: i16 = 0;
 
+/// A point from which a partition has continued with another history.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PartitionFork {
+    pub partition: i32,
+    /// Both histories share the records before this offset.
+    pub offset: i64,
+    /// The lowest leader epoch of the new history.
+    pub epoch: i32,
+    /// `recovery`, `restore`, `failover` or `failback`.
+    pub cause: String,
+    pub date_ms: i64,
+}
+
 /// A node's role in balancing and leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -79,6 +92,10 @@ pub enum AdminRequest {
     Diagnostics(DiagnosticsRequest),
     /// Partitions that this node leads, and that refuse records with acks=all.
     Refusing,
+    /// The offsets from which a topic's partitions have continued with another history.
+    Forks {
+        topic: String,
+    },
     /// Partitions without a leader, and their remaining replicas.
     Leftovers,
     /// Continues a leaderless partition from this replica. Records that only other replicas have are lost.
@@ -122,6 +139,7 @@ pub enum AdminReply {
     Pinned(std::collections::BTreeMap<String, Vec<i32>>),
     Redundancy(Redundancy),
     Refusing(Vec<RefusingPartition>),
+    Forks(Vec<PartitionFork>),
     Leftovers(Vec<Leftover>),
     Metadata(MetadataReport),
     Audit(crate::audit::Page),

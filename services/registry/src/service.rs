@@ -205,7 +205,7 @@ impl Service {
             commit: host.commit(),
             now_ms: host.date_ms(),
             state_bytes_max: self.store.state_bytes_max,
-            is_after_failover: self.store.is_after_failover(snapshot),
+            id_gap: self.store.id_gap(snapshot),
         })
     }
 

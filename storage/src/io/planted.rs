@@ -26,6 +26,10 @@ pub enum PlantedBug {
     CollectedUnnamed,
     /// A recovered partition continues from its replica alone, whatever the remote store has.
     RecoveryWithoutStore,
+    /// A transaction that is open at a fork stays open, and its producer's next marker ends it.
+    InheritedTransactions,
+    /// A leader does not tell a reader that its epoch has ended at a fork.
+    UnnamedForks,
     /// A cut takes each log start after its uploads.
     LateLogStarts,
     /// A cut takes mirrors at their ends, and not at their link's cut.

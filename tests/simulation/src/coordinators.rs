@@ -8,7 +8,9 @@ use std::time::Duration;
 use futures::channel::oneshot;
 use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC};
 use thalweg_coordinator::share::{self, STATE_TOPIC as SHARE_TOPIC, ShareStateConfig, ShareStateShard};
-use thalweg_coordinator::transaction::{Marking, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard};
+use thalweg_coordinator::transaction::{
+    Marking, OpenTransaction, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard, TransactionStatus,
+};
 use thalweg_coordinator::{Effects, Now, ReplyKind, ReplyTo, Shard};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::error::ErrorCode;
@@ -44,6 +46,9 @@ pub(super) struct Shards {
     /// shows.
     inherited: RefCell<Vec<Inherited>>,
 }
+
+/// Resolves to the result of a marker.
+type Ending = futures::future::LocalBoxFuture<'static, Option<Result<(), ErrorCode>>>;
 
 /// The awaited feature, and the marking.
 type Inherited = (String, Rc<Hosted<TransactionShard>>, Marking);
@@ -203,7 +208,15 @@ impl SimCore {
         }
         if let Some(group) = self.internal(STATE_TOPIC).filter(|group| self.serves(*group)) {
             let epoch = || self.partition(group).unwrap().borrow().leader_epoch().0;
-            self.host(|shards| &shards.transactions, group, || TransactionShard::new(transaction_config(), epoch()));
+            self.host(
+                |shards| &shards.transactions,
+                group,
+                || {
+                    let mut shard = TransactionShard::new(transaction_config(), epoch());
+                    shard.follow_forks(&self.metadata(), self.metadata().last_fork_of(group));
+                    shard
+                },
+            );
         }
         if let Some(group) = self.internal(SHARE_TOPIC).filter(|group| self.serves(*group)) {
             self.host(|shards| &shards.shares, group, || ShareStateShard::new(share_config()));
@@ -213,6 +226,7 @@ impl SimCore {
         self.shards.groups.all().iter().for_each(|hosted| drive::tick(self, hosted));
         self.shards.shares.all().iter().for_each(|hosted| drive::tick(self, hosted));
         for hosted in self.shards.transactions.all() {
+            hosted.shard.borrow_mut().follow_forks(&self.metadata(), self.metadata().last_fork_of(hosted.group));
             if hosted.shard.borrow().wants_producer_id() {
                 // Two linked clusters have neighbouring seeds, and need different ids.
                 let id = self.next_id() | (self.birth.seed & 1) << 44;
@@ -305,38 +319,56 @@ impl SimCore {
     /// Writes a marker where this process leads the partition.
     pub(super) fn write_marker(&self, from: NodeId, order: MarkerOrder) {
         let MarkerOrder { id, group, end, marker } = order;
-        let Some(partition) = self.partition(group).filter(|partition| partition.borrow().serves()) else { return };
-        if partition.borrow().log.borrow().descriptor().topic == OFFSETS_TOPIC {
-            return self.write_offsets_marker(from, order);
-        }
-        let appended = partition.borrow_mut().end_transaction(self, &end, marker, self.clock.get().wall);
-        let core = self.clone();
+        let (core, ending) = (self.clone(), self.end_transaction(group, end, marker));
         self.spawn(async move {
-            let result = match appended {
-                Ok(fate) => fate.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
-                Err(code) => Err(code),
-            };
-            core.say(from, Payload::Marked(MarkerFate { id, result }));
+            if let Some(result) = ending.await {
+                core.say(from, Payload::Marked(MarkerFate { id, result }));
+            }
         });
     }
 
+    /// Appends the marker at once. The result is `None` unless this process leads the partition.
+    pub(super) fn end_transaction(&self, group: GroupId, end: EndRequest, marker: Marker) -> Ending {
+        let Some(partition) = self.partition(group).filter(|partition| partition.borrow().serves()) else {
+            return Box::pin(async { None });
+        };
+        if partition.borrow().log.borrow().descriptor().topic == OFFSETS_TOPIC {
+            return self.end_transaction_of_groups(group, end, marker == Marker::Commit);
+        }
+
+        let appended = partition.borrow_mut().end_transaction(self, &end, marker, self.clock.get().wall);
+        Box::pin(async move {
+            Some(match appended {
+                Ok(fate) => fate.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
+                Err(code) => Err(code),
+            })
+        })
+    }
+
     /// The marker goes through the group shard, so that it takes effect after the shard's earlier appends.
-    fn write_offsets_marker(&self, from: NodeId, MarkerOrder { id, group, end, marker }: MarkerOrder) {
-        let commit = marker == Marker::Commit;
+    fn end_transaction_of_groups(&self, group: GroupId, end: EndRequest, commit: bool) -> Ending {
         let asked = self
             .ask(&self.shards.groups, group, move |shard, token, now| shard.end_transaction(end, commit, token, now));
-        let (core, Some(asked)) = (self.clone(), asked) else { return };
-        self.spawn(async move {
-            let Ok(code) = asked.await else { return };
-            let result = match ErrorCode::from_code(code).unwrap() {
+        Box::pin(async move {
+            let code = asked?.await.ok()?;
+            Some(match ErrorCode::from_code(code).unwrap() {
                 ErrorCode::None => Ok(()),
                 ErrorCode::CoordinatorNotAvailable
                 | ErrorCode::CoordinatorLoadInProgress
                 | ErrorCode::NotCoordinator => Err(ErrorCode::NotLeaderOrFollower),
                 code => Err(code),
-            };
-            core.say(from, Payload::Marked(MarkerFate { id, result }));
-        });
+            })
+        })
+    }
+
+    pub(super) async fn statuses(
+        &self,
+        group: GroupId,
+        open: &[OpenTransaction],
+    ) -> Option<Vec<Option<TransactionStatus>>> {
+        let hosted = self.shards.transactions.get(group).filter(|_| !self.is_paused.get())?;
+        self.replicas.prove_leadership(group).await.ok()?;
+        hosted.shard.borrow().statuses(open).ok()
     }
 
     /// Passes the result of a marker to the coordinator.

@@ -84,7 +84,7 @@ pub(super) enum Fault {
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 44] = [
+const ALL: [Fault; 46] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -113,6 +113,8 @@ const ALL: [Fault; 44] = [
     Fault::Storage(PlantedBug::RememberedCutoffs),
     Fault::SnapshotsWithoutProducers,
     Fault::UnrestoredReplicas,
+    Fault::Storage(PlantedBug::InheritedTransactions),
+    Fault::Storage(PlantedBug::UnnamedForks),
     Fault::IgnoredGenerations,
     Fault::TrustedSeats,
     Fault::MixedGenerations,
@@ -156,6 +158,10 @@ impl Fault {
                 &["does not become healthy", "a reassignment does not finish"]
             }
             Self::IgnoredIncarnations => &["runs its earlier incarnation"],
+            Self::Storage(PlantedBug::InheritedTransactions) => {
+                &["from before a fork stays open", "abort into a commit"]
+            }
+            Self::Storage(PlantedBug::UnnamedForks) => &["is misled"],
             Self::TrustedFollowers => &["in sync with"],
             Self::LocalDeletes => &["deleted was up to"],
             Self::UncomparedClocks | Self::Storage(PlantedBug::RememberedCutoffs) => &["which nobody asked for"],

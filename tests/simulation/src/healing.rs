@@ -114,9 +114,20 @@ impl Run {
 
     /// Every partition must take a write, and all replicas must then serve the same records.
     pub(super) fn write_and_check_logs(&mut self) -> Verdict {
+        self.until("a transaction from before a fork stays open", |run| Ok(!run.has_inherited_transaction()))?;
         self.write_everywhere()?;
         self.until_healthy("the replicas do not converge")?;
         self.check_logs()
+    }
+
+    fn has_inherited_transaction(&self) -> bool {
+        let image = self.model.image();
+        let written_here = image.topics.values().filter(|topic| topic.active_mirror().is_none());
+        written_here.flat_map(|topic| &topic.partitions).any(|info| {
+            let log = self.leader(info.group).and_then(|leader| leader.store.log(info.group));
+            let open = log.map(|log| log.borrow().open_transactions()).unwrap_or_default();
+            info.forks.last().is_some_and(|fork| open.iter().any(|(_, first)| *first < fork.offset))
+        })
     }
 
     fn write_everywhere(&mut self) -> Verdict {
@@ -236,11 +247,18 @@ impl Run {
         Ok(())
     }
 
-    /// A consumer that has read a lost cached batch learns of the truncation from its epoch (KIP-320).
+    /// A consumer that has read another history, or a lost cached batch, learns of the truncation from its epoch (KIP-320).
     fn check_truncations(&mut self, history: History) -> Verdict {
         let Some(partition) = self.leader(history.group).and_then(|core| core.partition(history.group)) else {
             return Ok(());
         };
+        let log_start = partition.borrow().log_start_offset();
+        let readers = self.model.guides_readers(history, log_start, |reader| {
+            let diverging = partition.borrow().divergence(reader.epoch, reader.position);
+            diverging.map_or(reader.position, |(_, end)| end.min(reader.position))
+        })?;
+        self.model.seen.add(Count::OutsideReaders, readers > 0);
+
         for (epoch, end) in self.model.lost(history) {
             self.model.seen.note(Count::LostCached);
             let partition = partition.borrow();

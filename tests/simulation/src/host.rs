@@ -8,9 +8,12 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use thalweg_cluster::controller::recovery::Subject;
 use thalweg_cluster::controller::{GROUP, snapshot};
+use thalweg_coordinator::transaction::{OpenTransaction, TransactionStatus};
 use thalweg_model::config::Config;
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_model::metadata::{ClusterImage, Command, Generation};
+use thalweg_protocol::records::Marker;
+use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange, node_id, raft_id};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
@@ -171,6 +174,22 @@ impl ReplicaHost for SimCore {
             Some(Answer::Holding(holding)) => holding,
             _ => Holding::Unknown,
         }
+    }
+
+    async fn ask_transactions(
+        &self,
+        node: NodeId,
+        group: GroupId,
+        open: Vec<OpenTransaction>,
+    ) -> Option<Vec<Option<TransactionStatus>>> {
+        match self.ask_peer(node, Question::Transactions(group, open)).await? {
+            Answer::Transactions(statuses) => statuses,
+            _ => None,
+        }
+    }
+
+    async fn write_own_marker(&self, group: GroupId, end: EndRequest, marker: Marker) -> bool {
+        self.end_transaction(group, end, marker).await == Some(Ok(()))
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<(), String> {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use thalweg_cluster::controller::recovery::{Lineage, Subject};
 use thalweg_cluster::peer::Life;
 use thalweg_cluster::question::metadata::MetadataHere;
+use thalweg_coordinator::transaction::{OpenTransaction, TransactionStatus};
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::PeerMessage;
@@ -41,7 +42,9 @@ impl Payload {
             Self::Raft(group, ..) => Subject::of(*group),
             Self::Question(_, Question::Commands(_)) => Subject::Metadata,
             Self::Question(_, Question::Replica(request)) => Subject::of(request.group()),
-            Self::Question(_, Question::Holding(_)) | Self::Notices(_) | Self::Mark(_) => Subject::Partitions,
+            Self::Question(_, Question::Holding(_) | Question::Transactions(..)) | Self::Notices(_) | Self::Mark(_) => {
+                Subject::Partitions
+            }
             _ => Subject::Cluster,
         }
     }
@@ -51,6 +54,7 @@ impl Payload {
 pub(super) enum Question {
     Replica(Request),
     Holding(GroupId),
+    Transactions(GroupId, Vec<OpenTransaction>),
     Date,
     /// `start` is the number of the sender's process.
     Runs {
@@ -70,6 +74,7 @@ pub(super) enum Question {
 pub(super) enum Answer {
     Bytes(Result<Bytes, String>),
     Holding(Holding),
+    Transactions(Option<Vec<Option<TransactionStatus>>>),
     Date(TimestampMs),
     Heard(Result<(), Contradiction>),
     Drives(DriveReport),

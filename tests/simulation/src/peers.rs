@@ -93,7 +93,7 @@ impl Process {
     fn answer(&self, asker: NodeId, id: u64, question: Question) {
         let core = match &question {
             Question::Replica(request) => self.owner(request.group()),
-            Question::Holding(group) => self.owner(*group),
+            Question::Holding(group) | Question::Transactions(group, _) => self.owner(*group),
             _ => self.first(),
         };
         let core = core.clone();
@@ -102,6 +102,7 @@ impl Process {
                 Question::Replica(request) => Some(Answer::Bytes(request.answer(&core, asker).await)),
                 Question::Holding(_) if core.is_paused.get() => Some(Answer::Holding(Holding::Unknown)),
                 Question::Holding(group) => Some(Answer::Holding(holding(&core, group))),
+                Question::Transactions(group, open) => Some(Answer::Transactions(core.statuses(group, &open).await)),
                 Question::Date => Some(Answer::Date(core.clock.get().wall)),
                 Question::Commands(commands) => core.propose_commands(&commands).await.map(Answer::Applied),
                 Question::Runs { runs, .. } => core.hear_runs(asker, &runs),

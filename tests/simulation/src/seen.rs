@@ -11,6 +11,8 @@ pub(super) enum Count {
     Exposures,
     /// Cached batches that the crashes of a majority lost.
     LostCached,
+    /// Partitions in which readers of an earlier history have resumed by their epochs.
+    OutsideReaders,
     Crashes,
     /// Writes that were still in flight when the next process started.
     LateWrites,

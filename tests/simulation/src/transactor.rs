@@ -157,7 +157,12 @@ impl Transactor {
             Response::Ended(Ok(next)) => {
                 if let (Some(producer), Stage::End { commit }) = (self.producer, self.stage) {
                     let written = self.parts.iter().filter_map(|part| Some((part.group, part.written?)));
-                    model.ended(Transaction { producer: producer.id, commit, written: written.collect() });
+                    model.ended(Transaction {
+                        producer: producer.id,
+                        epoch: producer.epoch,
+                        commit,
+                        written: written.collect(),
+                    });
                     if commit {
                         self.offsets.note_committed();
                     }

@@ -64,6 +64,7 @@ pub async fn answer_as_balancer(host: &impl BalanceHost, request: &AdminRequest)
         | AdminRequest::DeleteSchemas
         | AdminRequest::Release { .. }
         | AdminRequest::Refusing
+        | AdminRequest::Forks { .. }
         | AdminRequest::Leftovers
         | AdminRequest::Diagnostics(_)
         | AdminRequest::Keep { .. }

@@ -12,6 +12,7 @@ pub mod transactions;
 
 use serde::{Deserialize, Serialize};
 use thalweg_coordinator::group::GroupReset;
+use thalweg_coordinator::transaction::{OpenTransaction, TransactionStatus};
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_model::metadata::{Command, Generation, Outcome, Rejection, json};
 use thalweg_replica::replication::forgetting::{Contradiction, Runs};
@@ -41,6 +42,11 @@ pub enum Question {
     Leaders(Vec<LeaderNotice>),
     Vouch(Vouching),
     Mark(Marking),
+    /// Get what the coordinator of this group knows of open transactions. Requires cluster level 7.
+    Transactions {
+        group: u64,
+        open: Vec<OpenTransaction>,
+    },
     Share(ShareQuestion),
     /// Set a group's offsets and fence its members. Sent to its coordinator, with the version of the sender's image.
     /// Requires cluster level 7.
@@ -108,6 +114,8 @@ pub enum Reply {
     Unknown(Vec<u64>),
     /// A Kafka error code for each item, in request order.
     Codes(Vec<i16>),
+    /// In request order; null for a producer that the coordinator does not know.
+    Transactions(Vec<Option<TransactionStatus>>),
     Share(ShareReply),
     /// In request order; null for a group without a local replica.
     Ends(Vec<Option<LogEnd>>),
@@ -143,6 +151,7 @@ impl Question {
             Self::Leaders(_)
             | Self::Vouch(_)
             | Self::Mark(_)
+            | Self::Transactions { .. }
             | Self::Share(_)
             | Self::ResetGroup { .. }
             | Self::Elect(_)

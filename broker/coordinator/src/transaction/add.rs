@@ -26,7 +26,7 @@ impl TransactionShard {
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
-        match self.prepare_addition(id, producer, partitions, version) {
+        match self.check_forks(id, false).and_then(|()| self.prepare_addition(id, producer, partitions, version)) {
             Ok(Some((id, next))) => self.write(&id, next, Completion::Added(token)),
             Ok(None) => self.reply(token, ErrorCode::None),
             Err(code) => self.reply(token, code),
@@ -64,7 +64,7 @@ impl TransactionShard {
         }
         self.check_memory(partitions.iter().map(size_of_partition).sum())?;
         let added = partitions.iter().map(|partition| TopicPartition { topic: own(&partition.topic), ..*partition });
-        let next = current.with_partitions(added, version, self.now.date);
+        let next = current.with_partitions(added, version, self.now.date).checked_against(self.forks.last);
         self.check_room_to_end(id, &next)?;
         Ok(Some((transaction.id.clone(), next)))
     }
@@ -89,7 +89,7 @@ impl TransactionShard {
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
-        let verified = match self.verify(id, producer, partitions) {
+        let verified = match self.check_forks(id, false).and_then(|()| self.verify(id, producer, partitions)) {
             Ok(verified) => verified,
             Err(code) => vec![code; partitions.len()],
         };

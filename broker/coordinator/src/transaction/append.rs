@@ -49,8 +49,8 @@ pub(super) enum DecidedBy {
     Client { token: ReplyTo<replies::Ended>, bumped: bool },
     /// A new producer with the same transactional id. It must retry InitProducerId.
     NewProducer(ReplyTo<replies::Init>),
-    /// The transaction timeout.
-    Timeout,
+    /// The transaction timeout, or a fork.
+    Coordinator,
 }
 
 impl DecidedBy {
@@ -187,7 +187,7 @@ impl TransactionShard {
                 let code = result.err().unwrap_or(ErrorCode::ConcurrentTransactions);
                 self.reply(token, Err(code));
             }
-            DecidedBy::Timeout => {}
+            DecidedBy::Coordinator => {}
         }
     }
 

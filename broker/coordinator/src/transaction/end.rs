@@ -54,6 +54,11 @@ impl TransactionShard {
             self.reply(token, Ok(answer?));
             return Ok(());
         }
+        // A producer's own abort of a broken transaction spares it the fence.
+        let is_outdated = self.transaction(id).is_some_and(|known| self.forks.has_outdated(&known.current));
+        if commit || is_outdated {
+            self.check_forks(id, commit)?;
+        }
         let transaction = self.transaction(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
         let bumped = version.bumps_epochs();
         let verdict =

@@ -59,6 +59,7 @@ impl TransactionShard {
             }
             self.check_memory(size_of_id(&id))?;
             let created = Metadata::new(self.take_producer_id()?, timeout_ms, self.now.date);
+            let created = created.checked_against(self.forks.last);
             let mut transaction = Transaction::new(id.clone(), created);
             transaction.weigh(&self.memory);
             self.transactions.insert(id.clone(), transaction);
@@ -69,7 +70,7 @@ impl TransactionShard {
                 let unnamed = Producer { id: transaction.current.producer.id, epoch: NO_EPOCH };
                 let previous = expected.unwrap_or(unnamed);
                 let next = transaction.current.initialised(producer, previous, timeout_ms, self.now.date);
-                self.write(&id, next, Completion::Init(token));
+                self.write(&id, next.checked_against(self.forks.last), Completion::Init(token));
                 Ok(())
             }
             Step::Fence => self.fence(&id, DecidedBy::NewProducer(token)),
@@ -82,14 +83,16 @@ impl TransactionShard {
             return Err(ErrorCode::ConcurrentTransactions);
         }
         let current = &transaction.current;
-        if expected.is_some_and(|expected| !is_known(current, expected)) {
+        let is_outdated = self.forks.has_outdated(current);
+        if !is_outdated && expected.is_some_and(|expected| !is_known(current, expected)) {
             return Err(ErrorCode::ProducerFenced);
         }
         match current.state {
             State::PrepareCommit | State::PrepareAbort | State::Dead => Err(ErrorCode::ConcurrentTransactions),
             State::Ongoing => Ok(Step::Fence),
             State::Empty | State::CompleteCommit | State::CompleteAbort => {
-                if current.is_epoch_exhausted() && expected.is_none_or(|expected| expected == current.producer) {
+                let is_current = expected.is_none_or(|expected| expected == current.producer);
+                if is_outdated || current.is_epoch_exhausted() && is_current {
                     let id = self.take_producer_id()?;
                     return Ok(Step::Become(Producer { id, epoch: ProducerEpoch(0) }));
                 }

@@ -15,6 +15,11 @@ impl TransactionShard {
     pub(super) fn begin_marking(&mut self, id: &StrBytes) {
         let Some(transaction) = self.transactions.get_mut(id) else { return };
         let Some(commit) = transaction.current.state.decision() else { return };
+        if commit && self.forks.has_outdated(&transaction.current) && !transaction.current.client_version.bumps_epochs()
+        {
+            // The markers could end a later transaction of this epoch. The partitions end their open ones themselves.
+            transaction.current.partitions.clear();
+        }
         // Completion is the only transition left.
         transaction.pending = Some(State::completed(commit));
         self.hold.iter_mut().for_each(|hold| _ = hold.waiting.insert(id.clone()));
@@ -73,6 +78,10 @@ impl TransactionShard {
                 transaction.marking.remove(&partition);
                 match result {
                     Ok(()) => {
+                        transaction.current.partitions.remove(&partition);
+                    }
+                    // The partition has seen states of this id that a fork has lost.
+                    Err(ErrorCode::InvalidProducerEpoch) if self.forks.has_outdated(&transaction.current) => {
                         transaction.current.partitions.remove(&partition);
                     }
                     // A newer coordinator or producer has taken over.

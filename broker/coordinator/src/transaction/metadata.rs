@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use thalweg_model::metadata::ForkNumber;
 use thalweg_model::state_memory::{Held, Kind, StateMemory};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
 use super::effect::{NO_EPOCH, Producer, TopicPartition};
+use super::forks::EpochsWithoutAborts;
 use super::state::State;
 use super::version::TransactionVersion;
 use crate::MonotonicMs;
@@ -14,7 +16,7 @@ use crate::MonotonicMs;
 /// The highest epoch that a producer receives. The one above it is reserved for fencing.
 const EPOCH_EXHAUSTED: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 
-/// The value of a `__transaction_state` record: Kafka's `TransactionLogValue`, plus `last_epoch`.
+/// The value of a `__transaction_state` record: Kafka's `TransactionLogValue`, plus two fields.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Metadata {
     pub(super) producer: Producer,
@@ -33,6 +35,8 @@ pub(super) struct Metadata {
     pub(super) updated_at: TimestampMs,
     /// The client's transaction version at its last change.
     pub(super) client_version: TransactionVersion,
+    /// No fork up to this one has outdated the state, or broken its transaction.
+    pub(super) checked_fork: ForkNumber,
 }
 
 impl Metadata {
@@ -49,7 +53,12 @@ impl Metadata {
             started_at: TimestampMs::NONE,
             updated_at: now,
             client_version: TransactionVersion::V0,
+            checked_fork: ForkNumber::NONE,
         }
+    }
+
+    pub(super) fn checked_against(self, fork: ForkNumber) -> Self {
+        Self { checked_fork: self.checked_fork.max(fork), ..self }
     }
 
     pub(super) fn is_epoch_exhausted(&self) -> bool {
@@ -173,6 +182,7 @@ pub(super) struct Transaction {
     pub(super) inherited: bool,
     /// A newer coordinator or producer fenced the markers. Work on the transaction stops until the shard is reloaded.
     pub(super) abandoned: bool,
+    pub(super) without_aborts: EpochsWithoutAborts,
     held: Held,
 }
 
@@ -180,6 +190,7 @@ impl Transaction {
     pub(super) fn new(id: StrBytes, current: Metadata) -> Self {
         Self {
             id,
+            without_aborts: EpochsWithoutAborts::of(&current),
             current,
             deadline: None,
             pending: None,

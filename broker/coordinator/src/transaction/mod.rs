@@ -12,7 +12,8 @@
 //!    [`TransactionShard::appended`], in the same order.
 //! 4. Write the markers of each [`Effect::Errand`], and report the results with [`TransactionShard::marked`].
 //! 5. Call [`TransactionShard::tick`] at [`TransactionShard::next_deadline`].
-//! 6. Call [`TransactionShard::unload`] when leadership is lost.
+//! 6. Pass each new image to [`TransactionShard::follow_forks`], at the latest before the next request.
+//! 7. Call [`TransactionShard::unload`] when leadership is lost.
 //!
 //! Behaviour follows Kafka's `TransactionCoordinator` and `TransactionMetadata` (4.3): KIP-98, KIP-360 (producer
 //! recovery after an error) and KIP-890 (a new epoch for every transaction).
@@ -30,6 +31,7 @@ mod effect;
 mod end;
 mod expiry;
 mod fence;
+mod forks;
 mod hold;
 mod init;
 mod limits;
@@ -48,6 +50,7 @@ mod version;
 
 pub use commits::ForeignLog;
 pub use effect::{Effect, Marking, Producer, Response, TopicPartition, replies};
+pub use forks::{OpenTransaction, TransactionStatus};
 pub use query::{Described, Filter, Listed};
 pub use shard::{TransactionConfig, TransactionShard};
 pub use state::State;

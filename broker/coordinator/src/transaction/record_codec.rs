@@ -2,11 +2,13 @@
 //! `TransactionLogValue`.
 //!
 //! Keys have version 0. Values are written in version 0 while `transaction.version` is 0, and in version 1 otherwise.
-//! Both can be read. Version 1 is flexible: it has the tagged fields of KIP-890, and one of Thalweg's that Kafka skips.
+//! Both can be read. Version 1 is flexible: it has the tagged fields of KIP-890, and some of Thalweg's that Kafka skips.
+//! A cluster with forks always writes version 1, because it needs one of those.
 
 use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use thalweg_model::metadata::ForkNumber;
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
 use super::commits::{self, CommitRecord};
@@ -28,6 +30,7 @@ const TAG_NEXT_ID: u64 = 1;
 const TAG_CLIENT_VERSION: u64 = 2;
 /// The producer's previous epoch, which identifies a retried InitProducerId. The tag is far above Kafka's tags.
 const TAG_LAST_EPOCH: u64 = 1000;
+const TAG_CHECKED_FORK: u64 = 10_100;
 
 /// A transactional id with its metadata, or a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,7 +54,7 @@ pub(super) fn encode(
 }
 
 fn encode_value(metadata: &Metadata, version: TransactionVersion) -> Result<Bytes, CodecError> {
-    let flexible = version >= TransactionVersion::V1;
+    let flexible = version >= TransactionVersion::V1 || metadata.checked_fork != ForkNumber::NONE;
     let mut value = BytesMut::with_capacity(USUAL_RECORD_BYTES);
     value.put_i16(if flexible { VALUE_VERSION_FLEXIBLE } else { 0 });
     value.put_i64(metadata.producer.id.0);
@@ -118,7 +121,9 @@ fn put_tagged(to: &mut BytesMut, metadata: &Metadata) {
     let ids: Vec<_> = ids.into_iter().filter(|(_, id)| *id != ProducerId::NONE).collect();
     let client_version = Some(metadata.client_version.level()).filter(|level| *level != 0);
     let last_epoch = Some(metadata.last_epoch).filter(|epoch| *epoch != NO_EPOCH);
-    put_varint(to, ids.len() as u64 + u64::from(client_version.is_some()) + u64::from(last_epoch.is_some()));
+    let has_fork = metadata.checked_fork != ForkNumber::NONE;
+    let others = [client_version.is_some(), last_epoch.is_some(), has_fork].map(u64::from);
+    put_varint(to, ids.len() as u64 + others.iter().sum::<u64>());
     for (tag, id) in ids {
         put_varint(to, tag);
         put_varint(to, size_of::<i64>() as u64);
@@ -129,6 +134,11 @@ fn put_tagged(to: &mut BytesMut, metadata: &Metadata) {
         put_varint(to, tag);
         put_varint(to, size_of::<i16>() as u64);
         to.put_i16(number);
+    }
+    if has_fork {
+        put_varint(to, TAG_CHECKED_FORK);
+        put_varint(to, size_of::<u64>() as u64);
+        to.put_u64(metadata.checked_fork.0);
     }
 }
 
@@ -171,6 +181,7 @@ fn decode_value(mut from: &[u8]) -> Result<Metadata, CodecError> {
         started_at,
         updated_at,
         client_version: TransactionVersion::V0,
+        checked_fork: ForkNumber::NONE,
     };
     if flexible {
         read_tagged(&mut from, &mut metadata)?;
@@ -211,6 +222,7 @@ fn read_tagged(from: &mut &[u8], metadata: &mut Metadata) -> Result<(), CodecErr
                 metadata.client_version = TransactionVersion::from_level(int16(&mut field, "client version")?);
             }
             TAG_LAST_EPOCH => metadata.last_epoch = ProducerEpoch(int16(&mut field, "last producer epoch")?),
+            TAG_CHECKED_FORK => metadata.checked_fork = ForkNumber(int64(&mut field, "checked fork")?.cast_unsigned()),
             // A tag from a later version.
             _ => {}
         }

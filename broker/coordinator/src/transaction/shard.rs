@@ -59,6 +59,7 @@ pub struct TransactionShard {
     pub(super) retries: BTreeSet<(MonotonicMs, StrBytes)>,
     pub(super) hold: Option<super::hold::Hold>,
     pub(super) commits: super::commits::Commits,
+    pub(super) forks: super::forks::KnownForks,
     pub(super) appends: Appends,
     /// Unused producer ids.
     pub(super) producer_ids: Vec<ProducerId>,
@@ -88,6 +89,7 @@ impl TransactionShard {
             retries: BTreeSet::new(),
             hold: None,
             commits: Default::default(),
+            forks: super::forks::KnownForks::default(),
             appends: Appends::default(),
             producer_ids: Vec::new(),
             abort_at: None,
@@ -206,6 +208,7 @@ impl TransactionShard {
     pub(super) fn set_current(&mut self, id: &StrBytes, next: Metadata) {
         let Some(transaction) = self.transactions.get_mut(id) else { return };
         self.commits.follow(id, &next);
+        transaction.without_aborts.note(&transaction.current, &next);
         transaction.current = next;
         transaction.weigh(&self.memory);
 

@@ -54,16 +54,16 @@ impl TransactionShard {
         }
     }
 
-    /// Aborts timed-out transactions, and schedules the next check.
+    /// Aborts the transactions that have timed out or that a fork has broken, and schedules the next check.
     pub(super) fn abort_timed_out(&mut self) {
         let due = self.ongoing.iter().take_while(|(at, _)| *at < self.now.monotonic);
-        let due: Vec<StrBytes> =
-            due.take(Limit::Timeouts.of(TIMEOUTS_PER_TICK_MAX)).map(|(_, id)| id.clone()).collect();
+        let due = due.map(|(_, id)| id).chain(self.broken_transactions());
+        let due: Vec<StrBytes> = due.take(Limit::Timeouts.of(TIMEOUTS_PER_TICK_MAX)).cloned().collect();
         let all_seen = !Limit::Timeouts.is_reached(due.len(), TIMEOUTS_PER_TICK_MAX);
         for id in due {
             let idle = self.transactions.get(&id).is_some_and(|transaction| transaction.pending.is_none());
             // Fencing fails if it needs a new producer id and none is left. The next round retries.
-            if idle && self.fence(&id, DecidedBy::Timeout).is_err() {
+            if idle && self.fence(&id, DecidedBy::Coordinator).is_err() {
                 break;
             }
         }

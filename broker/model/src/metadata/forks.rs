@@ -130,11 +130,6 @@ impl Forks {
         self.iter().filter(|fork| fork.number > number).map(|fork| fork.offset).min()
     }
 
-    /// The same for the history that had a leader in `epoch`.
-    pub fn offset_after_epoch(&self, epoch: LeaderEpoch) -> Option<KafkaOffset> {
-        self.iter().filter(|fork| fork.epoch > epoch).map(|fork| fork.offset).min()
-    }
-
     /// At the limit, the second fork takes the place of the first, with the lower of their offsets. A reader from
     /// between the two then repeats some records, and skips none.
     fn push(&mut self, fork: Fork) {
@@ -196,6 +191,11 @@ impl ClusterImage {
         self.forked.get_max().map_or(ForkNumber::NONE, |(number, _)| *number)
     }
 
+    /// The same for the partition of one group.
+    pub fn last_fork_of(&self, group: GroupId) -> ForkNumber {
+        self.partition_of_group(group).map_or(ForkNumber::NONE, |info| info.forks.last_number())
+    }
+
     /// The partitions that have forked after `number`, by their last forks. The time is proportional to their count.
     pub fn forks_after(&self, number: ForkNumber) -> impl Iterator<Item = ForkedPartition<'_>> {
         let later = (Bound::Excluded((number, GroupId(u64::MAX))), Bound::Unbounded);
@@ -237,6 +237,11 @@ impl ClusterImage {
 
         let topics = topics.iter().filter_map(|(id, _)| self.topic_by_id(*id));
         topics.flat_map(|topic| &topic.partitions).map(|info| info.leadership.epoch()).max()
+    }
+
+    /// A lost line of the metadata may have recovered a partition too, and has skipped terms that nobody here knows of.
+    pub(super) fn terms_of_lost_lines(&self) -> u64 {
+        if self.level < ClusterLevel::SAFEGUARDS || self.generation.is_first() { 0 } else { 10 * TERMS_SKIPPED }
     }
 
     /// A repeated step changes nothing, and so forks nothing.

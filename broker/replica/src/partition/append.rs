@@ -86,6 +86,7 @@ impl Partition {
     pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: Now) -> Produced {
         let Sent { records, acks, guard, checked, admitted, connected_at } = sent;
         let checks = self.check_linked(records, now).and_then(|()| self.check_writable(core, acks));
+        let checks = checks.and_then(|()| self.check_forked(records));
         if let Err(rejection) = checks.and_then(|()| self.check_memory(core, admitted)) {
             return self.turn_away(records, rejection);
         }

@@ -1,7 +1,7 @@
 //! One replica of a partition: its log, its role in the Raft group, its producers and its waiting requests.
 //!
 //! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles),
-//! `caching`, `read` (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start`,
+//! `caching`, `forks`, `read` (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start`,
 //! `mirror` (links), `proof` (reads that must be current), `transaction` (markers and verification) and `delayed`
 //! and `retry` (requests of aborted transactions).
 //!
@@ -15,6 +15,7 @@ mod catch_up;
 mod configs;
 mod delayed;
 mod followers;
+mod forks;
 mod host;
 mod in_sync;
 mod log_start;
@@ -41,6 +42,7 @@ pub use append::{Admitted, AppendError, Appended, Checked, Produced, Sent};
 pub(crate) use configs::TopicConfigs;
 pub use delayed::SUPERSEDED;
 pub use followers::Moment;
+pub(crate) use forks::Doubt;
 use futures::channel::oneshot;
 pub use host::Host;
 pub(crate) use proof::PendingProofs;
@@ -114,6 +116,7 @@ pub struct Partition {
     fence_retries_until: Option<MonotonicMs>,
     /// The seed of a restored partition, and the offset at which it continues.
     origin: Option<(u64, KafkaOffset)>,
+    forks: forks::ForkState,
     /// The replica has its topic's settings.
     is_attached: bool,
     roster: Rc<Roster>,
@@ -181,6 +184,7 @@ impl Partition {
             fence: None,
             fence_retries_until: None,
             origin: None,
+            forks: forks::ForkState::default(),
             is_attached: false,
             roster,
             listing: roster::Listing::default(),
@@ -212,6 +216,7 @@ impl Partition {
         let restored =
             |origin: &Arc<Origin>| Some((origin.seed, KafkaOffset(*origin.ends.get(self.index() as usize)?)));
         (self.origin, self.is_attached) = (topic.origin.as_ref().and_then(restored), true);
+        self.forks.last = info.forks.last().copied();
         let log_config = self.held_for_link(settings::log_config(&self.config));
         self.log.borrow_mut().set_config(log_config);
         self.adopt_leadership(info);

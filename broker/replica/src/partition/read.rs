@@ -2,6 +2,7 @@
 
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_storage::io::PlantedBug;
 
 use super::Partition;
 
@@ -61,7 +62,7 @@ impl Partition {
     /// before `offset`.
     #[inline]
     pub fn divergence(&self, last_fetched: LeaderEpoch, offset: KafkaOffset) -> Option<(LeaderEpoch, KafkaOffset)> {
-        if last_fetched == LeaderEpoch::NONE {
+        if last_fetched == LeaderEpoch::NONE || PlantedBug::UnnamedForks.is_planted() && self.forks.last.is_some() {
             return None;
         }
         let (epoch, end) = self.log.borrow().end_offset_for_epoch(last_fetched);

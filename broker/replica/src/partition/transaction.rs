@@ -20,6 +20,8 @@ impl Partition {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let is_open = self.log.borrow().producers().has_open_transaction(beginning.producer, beginning.epoch);
+        // An inherited transaction is about to end, and the batch would then begin another.
+        let is_open = is_open && !self.has_inherited(beginning.producer);
         Ok((!is_open).then(|| self.verifications.begin(beginning)))
     }
 
@@ -36,6 +38,7 @@ impl Partition {
         if self.is_mirror() {
             return Ok(self.await_all());
         }
+        self.check_marker_after_fork(end)?;
         self.log.borrow().producers().check_end(end)?;
         let batch = control::marker_batch(marker, end.coordinator_epoch, end.producer, end.epoch, now);
         // One small record fits any batch.
@@ -57,6 +60,9 @@ impl Partition {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let header = BatchHeader::parse(batch).map_err(|_| ErrorCode::UnknownServerError)?;
+        if self.has_inherited(header.producer_id) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
         let claim = self.claim(core, &header, guard);
         self.log.borrow().producers().check_offsets(&header, claim)?;
         self.lead_append(core, BytesMut::from(batch.as_ref())).map_err(|_| ErrorCode::NotLeaderOrFollower)?;

@@ -7,8 +7,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::{Either, select};
+use thalweg_coordinator::transaction::{OpenTransaction, TransactionStatus};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Generation};
+use thalweg_protocol::records::Marker;
+use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, RoleChange};
 use thalweg_raft_types::{GroupId, LogEntry, RaftIndex};
@@ -60,6 +63,15 @@ pub trait ReplicaHost: Host + Clone + 'static {
     fn request(&self, node: NodeId, request: Request) -> impl Future<Output = Result<Bytes, Unanswered>>;
     /// Asks any live node, also this one, for [`super::recovery::holding`].
     fn ask_holding(&self, node: NodeId, group: GroupId) -> impl Future<Output = Holding>;
+    /// Asks the transaction coordinator of a group, on any node, for its `statuses`. It proves its leadership first.
+    fn ask_transactions(
+        &self,
+        node: NodeId,
+        group: GroupId,
+        open: Vec<OpenTransaction>,
+    ) -> impl Future<Output = Option<Vec<Option<TransactionStatus>>>>;
+    /// Writes a marker to a partition of this core, by way of its group coordinator if it has one. True once committed.
+    fn write_own_marker(&self, group: GroupId, end: EndRequest, marker: Marker) -> impl Future<Output = bool>;
     /// Proposes commands to the controller, and waits until this node has reconciled their effects.
     fn submit(&self, commands: Vec<Command>) -> impl Future<Output = Result<(), String>>;
     /// Waits until the rate limits for lagging replicas allow a transfer.

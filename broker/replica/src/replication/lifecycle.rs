@@ -98,6 +98,7 @@ pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) 
 
     super::ready::evict_if_throttled(host, group);
     members::note_unless_agreed(host, image, group);
+    super::forks::note(host, group);
     host.notify(group, Event::Configured);
     if is_notice_outdated {
         host.notify(group, Event::NoticeChanged);

@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | `reconcile` | `plan`: which replicas to create, remove, fence or recover | `reconcile` |
 //! | `forgetting` | `runs`: whether a node is older than its peers remember | `start` and `tasks` |
+//! | `forks` | `decide`: how a transaction ends that a fork has left open | `forks` |
 //! | `screening` | `judge`: which replicas belong to a lost line of the metadata | `screen` |
 //! | `members` | `steps`: the next membership change | `members` |
 //! | `repair` | `schedule` and `search`: which replica to repair, and which peer to ask | `repair` |
@@ -22,6 +23,7 @@
 
 pub mod cut;
 pub mod forgetting;
+mod forks;
 mod host;
 pub mod in_sync;
 pub mod lifecycle;
@@ -91,6 +93,7 @@ pub struct ReplicaSet {
     rewinds: rewind::Rewinds,
     screening: screening::Screening,
     unrecorded_forks: recovery::fork::UnrecordedForks,
+    fork_checks: forks::ForkChecks,
 }
 
 impl ReplicaSet {
@@ -120,6 +123,7 @@ impl ReplicaSet {
             rewinds: rewind::Rewinds::default(),
             screening: screening::Screening::default(),
             unrecorded_forks: recovery::fork::UnrecordedForks::default(),
+            fork_checks: forks::ForkChecks::default(),
         }
     }
 

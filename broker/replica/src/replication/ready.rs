@@ -157,6 +157,9 @@ fn apply(host: &impl ReplicaHost, partition: &PartitionRef, committed: &[LogEntr
     };
     host.replicas().progress.raise();
     evict_if_throttled(host, group);
+    if began_to_serve {
+        super::forks::note(host, group);
+    }
     host.notify(group, Event::Applied { committed, began_to_serve });
 }
 

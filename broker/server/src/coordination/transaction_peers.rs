@@ -3,7 +3,9 @@
 use thalweg_cluster::peer::ask_question;
 use thalweg_cluster::question::transactions::{Marking, Vouching};
 use thalweg_cluster::question::{Question, Reply};
-use thalweg_coordinator::transaction::{Producer, TransactionVersion};
+use thalweg_coordinator::transaction::{
+    OpenTransaction, Producer, STATE_TOPIC, TransactionShard, TransactionStatus, TransactionVersion,
+};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::error::ErrorCode;
@@ -46,6 +48,23 @@ impl Core {
             transaction_routes::verify_partitions(self, &id, producer, partitions).await
         };
         codes.iter().map(|code| code.code()).collect()
+    }
+
+    /// Runs on any core.
+    pub(crate) async fn transaction_statuses(
+        &self,
+        group: GroupId,
+        open: Vec<OpenTransaction>,
+    ) -> Result<Vec<Option<TransactionStatus>>, ErrorCode> {
+        if self.image().groups.get(&group).is_none_or(|(topic, _)| &**topic != STATE_TOPIC) {
+            return Err(ErrorCode::NotCoordinator);
+        }
+
+        let asked = self.on(self.owner(group), move |core| async move {
+            let hosted = core.shard::<TransactionShard>(group).await?;
+            hosted.shard.borrow().statuses(&open)
+        });
+        asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
     }
 
     /// Requests markers in partitions that a peer leads. The results are in request order.

@@ -50,7 +50,13 @@ where
         return Err(ErrorCode::InvalidRequest);
     }
     let shard = shard_of(core, id)?;
-    let asked = core.on(core.owner(shard), move |core: Core| ask(core, shard));
+    let asked = core.on(core.owner(shard), move |core: Core| {
+        // The reconciliation of an image with a fork may take long.
+        if let Some(hosted) = core.coordination.transactions.get(shard) {
+            core.pass_forks(&mut hosted.shard.borrow_mut(), shard);
+        }
+        ask(core, shard)
+    });
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
 

@@ -35,7 +35,9 @@ impl Kind for TransactionShard {
 
     fn open(core: &Core, group: GroupId) -> Self {
         let epoch = core.with_partition(group, |partition| partition.leader_epoch()).unwrap_or_default();
-        Self::new(core.transaction_config(group), epoch.0).with_memory(Arc::clone(&core.shared.state_memory))
+        let mut shard = Self::new(core.transaction_config(group), epoch.0);
+        core.pass_forks(&mut shard, group);
+        shard.with_memory(Arc::clone(&core.shared.state_memory))
     }
 
     fn run(core: &Core, hosted: &Rc<Hosted<Self>>, marking: Marking) {
@@ -182,12 +184,19 @@ impl Core {
         }
     }
 
-    /// Passes the image's `transaction.version` to the shards.
-    pub(crate) fn set_transaction_version(&self, image: &ClusterImage) {
+    /// Passes the image's `transaction.version` and its forks to the shards.
+    pub(crate) fn configure_transactions(&self, image: &ClusterImage) {
         let version = TransactionVersion::from_level(image.feature(features::TRANSACTION_VERSION));
         for hosted in self.coordination.transactions.all() {
             hosted.shard.borrow_mut().set_version(version);
+            self.pass_forks(&mut hosted.shard.borrow_mut(), hosted.group);
+            self.act_on(&hosted, Vec::new());
         }
+    }
+
+    pub(super) fn pass_forks(&self, shard: &mut TransactionShard, group: GroupId) {
+        let image = self.image();
+        shard.follow_forks(&image, image.last_fork_of(group));
     }
 
     /// Supplies a producer id to each non-empty shard that has none. An abort after a timeout may need one.

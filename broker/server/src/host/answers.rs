@@ -11,6 +11,7 @@ use thalweg_model::CoreId;
 use thalweg_model::metadata::{ClusterLevel, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_raft_types::GroupId;
 
 use crate::coordination::resets;
 use crate::cores::Core;
@@ -35,6 +36,10 @@ impl Core {
             Question::Hello => Reply::Hello(self.shared.hello()),
             Question::Leaders(notices) => Reply::Unknown(leaders::learn_leaders(&self, &notices)),
             Question::Vouch(vouching) => Reply::Codes(self.vouch(vouching).await),
+            Question::Transactions { group, open } => match self.transaction_statuses(GroupId(group), open).await {
+                Ok(statuses) => Reply::Transactions(statuses),
+                Err(code) => Reply::Refused(code.to_string()),
+            },
             Question::Mark(marking) => Reply::Codes(self.mark(marking).await),
             Question::Share(question) => Reply::Share(self.answer_of_shares(question).await),
             Question::ResetGroup { reset, version } => {

@@ -76,7 +76,7 @@ impl Core {
             self.make_way(image.version).await;
         }
         reconcile::create(self, plan).await;
-        self.set_transaction_version(image);
+        self.configure_transactions(image);
         self.host_transactions(image);
     }
 

@@ -10,11 +10,15 @@ use thalweg_cluster::controller::{GROUP, propose, snapshot};
 use thalweg_cluster::leadership::{last_resort, leaders};
 use thalweg_cluster::peer::questions::ask_owner;
 use thalweg_cluster::peer::{PeerRequest, PeerResponse, ask_question};
+use thalweg_cluster::question::transactions::TxnMarker;
 use thalweg_cluster::question::{Question, Reply};
+use thalweg_coordinator::transaction::{OpenTransaction, TransactionStatus};
 use thalweg_model::config::Config;
 use thalweg_model::limits::{PEER_ANSWER_TIME_MAX, PIECE_ANSWER_TIME_MAX};
 use thalweg_model::metadata::{ClusterImage, Command, Generation};
 use thalweg_model::state_memory::Kind;
+use thalweg_protocol::records::Marker;
+use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
@@ -164,6 +168,31 @@ impl ReplicaHost for Core {
             }
             _ => Holding::Unknown,
         }
+    }
+
+    async fn ask_transactions(
+        &self,
+        node: NodeId,
+        group: GroupId,
+        open: Vec<OpenTransaction>,
+    ) -> Option<Vec<Option<TransactionStatus>>> {
+        if node == self.shared.config.node_id {
+            return self.transaction_statuses(group, open).await.ok();
+        }
+        match ask_question(self, node, Question::Transactions { group: group.0, open }, PEER_ANSWER_TIME_MAX).await {
+            Ok(Reply::Transactions(statuses)) => Some(statuses),
+            _ => None,
+        }
+    }
+
+    async fn write_own_marker(&self, group: GroupId, end: EndRequest, marker: Marker) -> bool {
+        let marker = TxnMarker {
+            producer_id: end.producer.0,
+            producer_epoch: end.epoch.0,
+            coordinator_epoch: end.coordinator_epoch,
+            commit: marker == Marker::Commit,
+        };
+        self.end_transaction(group, marker, end.transaction_version).await.is_ok()
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<(), String> {

@@ -26,7 +26,7 @@ pub(crate) use self::routes::Class;
 pub(crate) use self::routes::ROUTES;
 pub(crate) use self::view::Response;
 use crate::error::{Result, refuse};
-use crate::model::{Encoded, Record, State, Version};
+use crate::model::{Encoded, IdGap, Record, State, Version};
 use crate::sources;
 
 /// All that a request depends on besides the state.
@@ -37,12 +37,9 @@ pub(crate) struct Setting<'a> {
     pub(crate) commit: &'a str,
     pub(crate) now_ms: i64,
     pub(crate) state_bytes_max: usize,
-    /// The state ends where a failover has ended its copy.
-    pub(crate) is_after_failover: bool,
+    /// Present if the state ends at a fork.
+    pub(crate) id_gap: Option<IdGap>,
 }
-
-/// The old site may have assigned ids that records name, and whose schemas have not arrived. A failover skips this many.
-const FAILOVER_ID_GAP: i32 = 100_000;
 
 pub(crate) struct Outcome {
     pub(crate) response: Response,
@@ -74,10 +71,12 @@ struct Call<'a> {
 pub(crate) fn answer(request: &Request, state: &State, setting: &Setting<'_>) -> Result<Outcome> {
     let mut call = Call::new(request, state, setting);
     let mut response = (request.route.handler)(&mut call)?;
-    if setting.is_after_failover && !call.change.records.is_empty() {
+    if let Some(gap) = setting.id_gap
+        && !call.change.records.is_empty()
+    {
         // The first change also stores the gap, and is decided again after it.
         call = Call::new(request, state, setting);
-        call.write(Record::HighestIds(state.highest_ids_after(FAILOVER_ID_GAP)));
+        call.write(Record::HighestIds(state.highest_ids_after(gap)));
         response = (request.route.handler)(&mut call)?;
     }
     if call.change.deletes {

@@ -3,6 +3,7 @@
 mod association;
 mod contract;
 mod definition;
+mod id_gap;
 pub(crate) mod lenient;
 mod record;
 mod settings;
@@ -12,6 +13,7 @@ mod subject;
 pub(crate) use self::association::{Association, AssociationKey, Lifecycle};
 pub(crate) use self::contract::{Contract, Metadata, RuleSet};
 pub(crate) use self::definition::{Definition, Reference, Version};
+pub(crate) use self::id_gap::IdGap;
 pub(crate) use self::record::{Encoded, Record};
 pub(crate) use self::settings::{Config, Level, Mode};
 pub(crate) use self::state::{Deleted, Place, State, Wanted};

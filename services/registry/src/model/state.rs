@@ -10,6 +10,9 @@ use uuid::Uuid;
 use super::{Association, AssociationKey, Config, Encoded, Mode, Record, Subject, Version};
 use crate::limits::SCHEMA_BYTES_MAX;
 
+/// The highest id of this context is where the ids of every new context begin. Only a fork sets it.
+const LATER_CONTEXTS: &str = ":.__after_fork:";
+
 /// The memory of an entry in the maps, besides its text.
 const ENTRY_BYTES: usize = 400;
 
@@ -300,14 +303,16 @@ impl State {
     }
 
     pub(crate) fn highest_id(&self, near: &Subject) -> i32 {
-        self.highest_ids.get(&near.context()).copied().unwrap_or(0)
+        let highest = self.highest_ids.get(&near.context());
+        highest.or_else(|| self.highest_ids.get(&Subject::new(LATER_CONTEXTS))).copied().unwrap_or(0)
     }
 
-    /// The highest id of each context after a gap. The default context is always among them.
-    pub(crate) fn highest_ids_after(&self, gap: i32) -> BTreeMap<Subject, i32> {
-        let mut ids = BTreeMap::from([(Subject::default(), gap)]);
-        for (context, id) in &self.highest_ids {
-            ids.insert(context.clone(), id.saturating_add(gap));
+    /// The highest id of each context after a gap, also of those that only the other history has.
+    pub(crate) fn highest_ids_after(&self, gap: super::IdGap) -> BTreeMap<Subject, i32> {
+        let mut ids = BTreeMap::new();
+        for context in self.highest_ids.keys().cloned().chain([Subject::default(), Subject::new(LATER_CONTEXTS)]) {
+            let end = gap.end_after(self.highest_id(&context));
+            ids.insert(context, end);
         }
         ids
     }

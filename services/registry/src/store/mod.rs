@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use thalweg_client::driver::Client;
-use thalweg_model::metadata::Topic;
+use thalweg_model::metadata::{Fork, ForkNumber, Topic};
+use thalweg_protocol::TimestampMs;
 use thalweg_service::Broker;
 use thalweg_service::figures::Figure;
 use tokio::sync::Notify;
@@ -21,7 +22,7 @@ use self::rival::Rivals;
 pub(crate) use self::writer::Appended;
 use self::writer::Turn;
 use crate::limits::CALL_TIMEOUT;
-use crate::model::State;
+use crate::model::{IdGap, State};
 use crate::settings::RegistrySettings;
 
 const TOPIC: &str = thalweg_messages::topics::SCHEMAS_TOPIC;
@@ -35,6 +36,8 @@ pub(crate) struct Snapshot {
     pub(crate) is_loaded: bool,
     /// Nil if the topic does not exist.
     topic: Uuid,
+    /// The fork whose history `state` has.
+    fork: ForkNumber,
     /// The offset after the last record in `state`.
     end: i64,
     /// The number of this process's last append in `state`.
@@ -45,7 +48,7 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     pub(crate) fn is_at(&self, other: &Self) -> bool {
-        (self.topic, self.end) == (other.topic, other.end)
+        (self.topic, self.fork, self.end) == (other.topic, other.fork, other.end)
     }
 }
 
@@ -121,14 +124,28 @@ impl Store {
         }
     }
 
-    /// Whether a failover may have ended the topic's copy, here or at an earlier site, and the snapshot has no later record.
-    pub(crate) fn is_after_failover(&self, snapshot: &Snapshot) -> bool {
-        let succession = self.topic().map(|topic| topic.succession).unwrap_or_default();
-        succession.may_lack_records() && succession.copy_end == Some(snapshot.end)
+    /// `None` unless the snapshot ends where another history may have gone on.
+    pub(crate) fn id_gap(&self, snapshot: &Snapshot) -> Option<IdGap> {
+        let topic = self.topic()?;
+        let ends_at_fork = last_fork(&topic).is_some_and(|fork| fork.offset.0 == snapshot.end);
+        // A planned promotion is no fork, but the site before may have failed over without a change since.
+        let follows_failover = topic.succession.may_lack_records() && topic.succession.copy_end == Some(snapshot.end);
+
+        let date = TimestampMs(self.broker.host().date_ms());
+        (ends_at_fork || follows_failover).then(|| IdGap::new(date, Uuid::new_v4().as_fields().0))
+    }
+
+    /// The number of the topic's last fork.
+    fn fork(&self) -> ForkNumber {
+        self.topic().and_then(|topic| last_fork(&topic)).map_or(ForkNumber::NONE, |fork| fork.number)
     }
 
     /// The topic in this node's metadata.
     fn topic(&self) -> Option<Arc<Topic>> {
         self.broker.host().image().topic(TOPIC).cloned()
     }
+}
+
+fn last_fork(topic: &Topic) -> Option<Fork> {
+    topic.partitions.first()?.forks.last().copied()
 }

@@ -46,18 +46,19 @@ impl Store {
         }
     }
 
-    /// Reads the topic with this id from its beginning, for as long as it exists. The previous snapshot serves until
-    /// the end is reached.
+    /// Reads the topic with this id from its beginning, until it is deleted or forks. The previous snapshot serves
+    /// until the end is reached.
     async fn follow(&self, id: Uuid) -> Result<(), Failure> {
+        let fork = self.fork();
         let topic = self.client.clone().topic(TOPIC).await?;
         let selection = Selection { partitions: vec![0], ..topic.into() };
         let mut config = Config { retry_backoff: RETRY_BACKOFF, ..Config::default() };
         // As in Confluent's reader. An open transaction would otherwise stop all writes.
         config.limits.read_committed = false;
         let mut consumer = Consumer::assign(&self.client, selection, config, Start::Beginning);
-        let mut next = Snapshot { topic: id, ..Snapshot::default() };
+        let mut next = Snapshot { topic: id, fork, ..Snapshot::default() };
         let mut progressed = Instant::now();
-        while self.topic().is_some_and(|topic| topic.id == id) {
+        while self.topic().is_some_and(|topic| topic.id == id) && self.fork() == fork {
             let (before, mut has_gap) = (next.end, false);
             let visit = |_: Origin<'_>, record: &Record| {
                 has_gap |= record.offset.0 != next.end;

@@ -91,6 +91,10 @@ impl Writer<'_> {
                 refuse!(Store, "Other nodes kept writing to {TOPIC} first. Nothing was changed; try again.");
             }
             store.catch_up(Instant::now(), left).await?;
+            if store.snapshot().fork != store.fork() {
+                sleep(RETRY_BACKOFF).await;
+                continue;
+            }
             if !store.snapshot().topic.is_nil() {
                 break;
             }

@@ -30,7 +30,7 @@ fn decide(state: &State, line: &str, body: &Value, state_bytes_max: usize) -> Ou
         commit: "unknown",
         now_ms: NOW_MS,
         state_bytes_max,
-        is_after_failover: false,
+        id_gap: None,
     };
     let outcome = Request::new(method, path, query).and_then(|mut request| {
         request.body = body.to_string().into();

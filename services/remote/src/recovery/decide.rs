@@ -1,6 +1,6 @@
 //! Compares a kept replica with the store's copies of its partition. Sans-IO.
 //!
-//! **Invariant:** the log's end never falls, and no committed log start is undone.
+//! **Invariant:** the log's end falls only if a later leader has replaced its last records, and no committed log start is undone.
 
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::RaftIndex;
@@ -14,7 +14,7 @@ pub(super) enum Decision {
     Relist(LogState),
     /// The replica has missed a deletion up to this offset.
     Trim(KafkaOffset),
-    /// The store has later records.
+    /// The store has later records, or those of a later leader in place of the replica's.
     Restart(LogState),
 }
 
@@ -28,7 +28,7 @@ pub(super) fn decide(kept: &LogState, copies: &[LogState], needs_list: bool) -> 
     };
 
     if let Some(latest) = latest(copies)
-        && latest.end > kept.end
+        && (latest.end > kept.end || !agree(kept, &latest))
         && is_later(&latest, kept)
     {
         return Decision::Restart(with_kept_start(latest));
@@ -154,8 +154,9 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_log_is_never_shortened_or_replaced_by_a_list_with_a_hole() {
-        assert_eq!(outcome(&replica(0..60, 1, 3), &[head(0..50, 2, 9)], true), "keep");
+    fn only_a_later_leaders_whole_copy_replaces_a_longer_log() {
+        assert_eq!(outcome(&replica(0..60, 1, 3), &[head(0..50, 2, 9)], true), "restart 0..50");
+        assert_eq!(outcome(&replica(0..60, 1, 9), &[head(0..50, 1, 9)], true), "keep");
         let partial = LogState { start: KafkaOffset::ZERO, ..head(10..50, 1, 9) };
         assert_eq!(outcome(&replica(0..20, 1, 3), &[partial], true), "keep");
     }

@@ -95,7 +95,9 @@ impl Fault {
             Self::DiscardedLogs => {
                 usual.hazards(|hazards| hazards.corrupts).without(Feature::Caching).every(20, Run::corrupt)
             }
-            Self::IgnoredIncarnations | Self::UnrestoredReplicas => {
+            Self::IgnoredIncarnations
+            | Self::UnrestoredReplicas
+            | Self::Storage(PlantedBug::InheritedTransactions | PlantedBug::UnnamedForks) => {
                 usual.hazards(|hazards| hazards.loses_majorities && !hazards.loses_controller)
             }
             _ if self.needs_two_lines() => usual.hazards(|hazards| hazards.loses_controller),

@@ -1,6 +1,7 @@
 //! The properties that must hold in every run. The tests give each check a violation.
 
 mod cached;
+mod forks;
 mod lines;
 mod records;
 mod stored;
@@ -15,7 +16,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use thalweg_model::metadata::{ClusterImage, Generation};
 use thalweg_protocol::records::Marker;
-use thalweg_protocol::{LeaderEpoch, NodeId, PartitionIndex, ProducerId, TimestampMs};
+use thalweg_protocol::{LeaderEpoch, NodeId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Rewind, Term};
 use thalweg_storage::log::PartitionLog;
 
@@ -96,6 +97,7 @@ pub(super) enum Observation {
 #[derive(Clone, Debug)]
 pub(super) struct Transaction {
     pub(super) producer: ProducerId,
+    pub(super) epoch: ProducerEpoch,
     pub(super) commit: bool,
     /// The offsets of its batches.
     pub(super) written: Vec<(GroupId, i64)>,
@@ -501,6 +503,7 @@ impl Model {
         if !facts.acknowledged.is_empty() {
             facts.records.holds(&facts.acknowledged).map_err(|what| format!("{history:?} has {what}"))?;
         }
+        self.keeps_aborts(history, &facts.records)?;
         // A recovery in any line may lose batches and markers, and a deleted partition gets no markers.
         let is_whole = history.incarnation == Incarnation::ZERO
             && !self.was_deleted(history.group)

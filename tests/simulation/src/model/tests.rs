@@ -146,9 +146,19 @@ fn a_transaction_ends_as_its_producer_and_its_readers_are_told() {
     let mut model = with(&[data.clone(), marker(1, Marker::Abort)]);
     model.reads(A, FIRST, &read(vec![listed])).unwrap();
     model.reads(A, FIRST, &read(Vec::new())).unwrap_err();
-    model.ended(Transaction { producer: PRODUCER, commit: false, written: vec![(FIRST.group, 0)] });
+    model.ended(Transaction {
+        producer: PRODUCER,
+        epoch: Default::default(),
+        commit: false,
+        written: vec![(FIRST.group, 0)],
+    });
     model.concludes(FIRST).unwrap();
-    model.ended(Transaction { producer: PRODUCER, commit: true, written: vec![(FIRST.group, 0)] });
+    model.ended(Transaction {
+        producer: PRODUCER,
+        epoch: Default::default(),
+        commit: true,
+        written: vec![(FIRST.group, 0)],
+    });
     model.concludes(FIRST).unwrap_err();
 }
 

@@ -3,7 +3,9 @@
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use thalweg_messages::admin::{AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, StoredPartition};
+use thalweg_messages::admin::{
+    AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, PartitionFork, StoredPartition,
+};
 use thalweg_messages::loss::{Loss, Losses};
 use thalweg_messages::remote::{StoreReply, StoreRequest};
 use thalweg_tools_base::consent::{self, Accept};
@@ -11,6 +13,7 @@ use thalweg_tools_base::consent::{self, Accept};
 use super::{recover_losses, recover_metadata};
 use crate::cli::Global;
 use crate::cluster::Cluster;
+use crate::commands::topic::forks;
 use crate::failure::Failure;
 use crate::output::Table;
 
@@ -47,6 +50,9 @@ struct Report {
     partitions: Vec<Leftover>,
     /// The node whose replica was kept.
     kept: Option<i32>,
+    /// The point from which the partition has continued.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fork: Option<PartitionFork>,
     /// The remote store's records of those partitions.
     stored: Vec<StoredPartition>,
     /// The reason why they are unknown.
@@ -77,6 +83,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     };
 
     let mut kept = None;
+    let mut fork = None;
     let mut losses = Losses::default();
     if let (Some(node), Some(wanted)) = (arguments.keep, partitions.first()) {
         let known = wanted.replicas.iter().find(|replica| replica.node == node);
@@ -92,11 +99,14 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
             cluster.admin(&AdminRequest::Keep { topic, partition, node, without_store: arguments.without_store })?;
             kept = Some(node);
+
+            let forks = forks::forks_of(&mut cluster, &wanted.topic).unwrap_or_default();
+            fork = forks.into_iter().rfind(|fork| fork.partition == partition).filter(|fork| fork.cause == "recovery");
         }
     }
     global
         .output()
-        .emit(&Report { partitions, kept, stored, store_problem, losses }, |report| text_of(report, arguments))
+        .emit(&Report { partitions, kept, fork, stored, store_problem, losses }, |report| text_of(report, arguments))
 }
 
 /// The losses that need `--accept`, and the one that `--without-store` asks for.
@@ -194,7 +204,11 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
                 .to_owned()
         }
     };
-    table.render() + &store_text_of(report, arguments) + &consent::render(&report.losses) + &what
+    table.render()
+        + &store_text_of(report, arguments)
+        + &consent::render(&report.losses)
+        + &what
+        + &forks::text_of(report.fork.as_slice())
 }
 
 fn store_text_of(report: &Report, arguments: &Arguments) -> String {

@@ -7,8 +7,10 @@ use serde::Serialize;
 use thalweg_admin::sizes::Sizes;
 use thalweg_client::metadata::Partition;
 use thalweg_client::offsets::Moment;
+use thalweg_messages::admin::PartitionFork;
 use thalweg_protocol::ErrorCode;
 
+use super::forks;
 use crate::cli::Global;
 use crate::cluster::{Cluster, offset_or_warn, wait};
 use crate::commands::config::{Entry, Resource, describe};
@@ -35,6 +37,9 @@ struct DescribedTopic {
     internal: bool,
     replication_factor: usize,
     partitions: Vec<DescribedPartition>,
+    /// Present if a partition has forked, and the user may describe the cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    forks: Vec<PartitionFork>,
     /// The settings that differ from the brokers' defaults, if the user may see them.
     config: Option<Vec<Entry>>,
 }
@@ -114,6 +119,7 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
     Ok(DescribedTopic {
         replication_factor: topic.replication_factor(),
         partitions: topic.partitions.iter().map(partition).collect(),
+        forks: forks::forks_of(cluster, name).unwrap_or_default(),
         config,
         id: topic.id_text(),
         name: topic.name,
@@ -158,5 +164,5 @@ fn text_of(topic: &DescribedTopic) -> String {
             .chain(remote.map(or_dash).into_iter().filter(|_| has_remote)),
         );
     }
-    text + &table.render()
+    text + &table.render() + &forks::text_of(&topic.forks)
 }

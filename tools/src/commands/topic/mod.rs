@@ -5,6 +5,7 @@ mod alter;
 mod create;
 mod delete;
 mod describe;
+pub(crate) mod forks;
 mod list;
 mod trim;
 

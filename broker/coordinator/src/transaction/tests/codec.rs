@@ -22,6 +22,7 @@ fn metadata() -> Metadata {
         started_at: TimestampMs(7),
         updated_at: TimestampMs(8),
         client_version: TransactionVersion::V2,
+        checked_fork: thalweg_model::metadata::ForkNumber::NONE,
     }
 }
 

@@ -76,6 +76,8 @@ pub async fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
 /// Changes and removes the existing replicas.
 pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     let (replicas, image) = (host.replicas(), &plan.image);
+    super::forks::note_coordinators(host, image).await;
+
     let configured = plan.changes.iter().filter(|(_, change)| *change == Change::Configure).map(|(group, _)| *group);
     walk(configured.collect(), &mut |group| lifecycle::configure(host, image, group)).await;
 

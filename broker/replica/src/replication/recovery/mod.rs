@@ -175,9 +175,10 @@ async fn elect_uncleanly(host: &impl ReplicaHost, group: GroupId) -> Result<(), 
     }
 }
 
-/// Completes the recoveries of this core's partitions.
+/// Completes the recoveries of this core's partitions, and follows their forks.
 pub async fn run(host: impl ReplicaHost) {
     host.spawn(fork::run(host.clone()));
+    host.spawn(super::forks::run(host.clone()));
 
     let mut restoration = Restoration::default();
     loop {

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use thalweg_messages::link::Stage;
 use thalweg_model::metadata::Topic;
 use thalweg_protocol::LeaderEpoch;
-use thalweg_protocol::records::{control, stamp};
+use thalweg_protocol::records::{Marker, control, stamp};
 use thalweg_raft::{Membership, raft_id};
 use thalweg_raft_types::remote::RemoteChange;
 use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
@@ -126,7 +126,9 @@ fn restart(host: &impl ReplicaHost, old: &LogRef, stored: LogState, unfinished: 
     let image = host.metadata();
     let topic = image.groups.get(&group).and_then(|(name, _)| image.topic(name)).ok_or(OrderError::Moved)?;
     // An order whose answer was lost may have restarted the log already.
-    if old.borrow().next_offset() >= stored.end {
+    let own_epoch = old.borrow().epoch_at(stored.end.plus(-1));
+    let is_superseded = own_epoch.zip(stored.last_epoch()).is_some_and(|(own, stored)| own < stored);
+    if old.borrow().next_offset() >= stored.end && !is_superseded {
         return Err(OrderError::Moved);
     }
     assert!(stored.list.covers(stored.start, stored.end), "the store must have the records that the log gives up");
@@ -149,7 +151,10 @@ fn restart(host: &impl ReplicaHost, old: &LogRef, stored: LogState, unfinished: 
 
     // A mirror gets the markers from its source. Any other partition may have lost them.
     if !is_mirror(topic) {
-        unfinished.iter().for_each(|transaction| finish(host, &log, transaction));
+        // After a fork, the leader asks the coordinators about those without a proof in the store.
+        let will_fork = image.partition_of_group(group).is_some_and(|info| info.recovery.awaits_fork);
+        let decided = unfinished.iter().filter(|transaction| transaction.outcome == Marker::Commit || !will_fork);
+        decided.for_each(|transaction| finish(host, &log, transaction));
     }
     Ok(log)
 }

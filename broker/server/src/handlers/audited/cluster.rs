@@ -48,6 +48,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         | AdminRequest::Relay(_)
         | AdminRequest::Spared(SparedRequest::List { .. })
         | AdminRequest::Refusing
+        | AdminRequest::Forks { .. }
         | AdminRequest::Leftovers
         | AdminRequest::Metadata
         | AdminRequest::Metrics { .. }

@@ -11,7 +11,7 @@ use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_cluster::leadership::last_resort;
 use thalweg_cluster::membership::lost_majority;
 use thalweg_cluster::question::admin::{decode_request, encode_reply};
-use thalweg_messages::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEncryption, NodeState};
+use thalweg_messages::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEncryption, NodeState, PartitionFork};
 use thalweg_messages::relay::Relayed;
 use thalweg_model::limits::ELECTIONS_TIME_MAX;
 use thalweg_model::metadata::{Broker, ClusterImage, Command};
@@ -99,6 +99,21 @@ fn parse(view: &View, body: &[u8]) -> Result<Admitted, Refused> {
     Ok(Admitted { entry, request: allowed.and_then(|()| check_size(&request)).map(|()| request) })
 }
 
+/// Empty for an unknown topic.
+fn forks(image: &ClusterImage, topic: &str) -> Vec<PartitionFork> {
+    let mut forks = Vec::new();
+    for (partition, info) in (0..).zip(image.topic(topic).into_iter().flat_map(|topic| &topic.partitions)) {
+        forks.extend(info.forks.iter().map(|fork| PartitionFork {
+            partition,
+            offset: fork.offset.0,
+            epoch: fork.epoch.0,
+            cause: fork.cause.name().to_owned(),
+            date_ms: fork.date.0,
+        }));
+    }
+    forks
+}
+
 fn check_size(request: &AdminRequest) -> Result<(), Refused> {
     match request {
         AdminRequest::Metrics { prefixes, .. } if prefixes.len() > METRIC_PREFIXES_MAX => {
@@ -154,6 +169,7 @@ fn authorize(view: &View, request: &AdminRequest) -> Result<(), ErrorCode> {
         | AdminRequest::Pinned
         | AdminRequest::Redundancy
         | AdminRequest::Refusing
+        | AdminRequest::Forks { .. }
         | AdminRequest::Leftovers
         | AdminRequest::Audit(_)
         | AdminRequest::Metadata => Operation::Describe,
@@ -219,6 +235,9 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Link(request) => links::answer(context, *request).await.map(|it| AdminReply::Link(Box::new(it))),
         AdminRequest::Store(request) => {
             store::answer(context, *request).await.map(|it| AdminReply::Store(Box::new(it)))
+        }
+        AdminRequest::Forks { topic } => {
+            Ok(AdminReply::Forks(context.report(move |view| forks(&view.image, &topic)).await))
         }
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(last_resort::leftovers(core).await)),
         AdminRequest::Diagnostics(request) => diagnostics::handle(context, request).await.map(AdminReply::Diagnostics),
