@@ -23,6 +23,8 @@ pub enum Problem {
     HeldGrants,
     Quotas,
     Commits,
+    /// The link's user may not read them. That is no fault for a cluster without Flink, so no alert counts it.
+    HiddenCommits,
     FailoverWaits,
     FailbackWaits,
     PromotionWaits,
@@ -33,7 +35,7 @@ impl Problem {
     /// Settings that the mirrors or the groups lack.
     pub const SETTINGS: [Self; 3] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings];
     /// Positions, rules and quotas that this cluster lacks.
-    pub const STATE: [Self; 12] = [
+    pub const STATE: [Self; 13] = [
         Self::HeldGroups,
         Self::CutOffsets,
         Self::SourceGroups,
@@ -46,6 +48,7 @@ impl Problem {
         Self::HeldGrants,
         Self::Quotas,
         Self::Commits,
+        Self::HiddenCommits,
     ];
     pub const WAITS: [Self; 3] = [Self::FailoverWaits, Self::FailbackWaits, Self::PromotionWaits];
 
@@ -72,6 +75,7 @@ impl Problem {
             Self::HeldGrants => "grants are held back",
             Self::Quotas => "quotas",
             Self::Commits => "the transactional ids",
+            Self::HiddenCommits => "transactional ids are not copied",
             Self::FailoverWaits => "the failover waits",
             Self::FailbackWaits => "the failback waits",
             Self::PromotionWaits => "the promotion waits",

@@ -126,7 +126,7 @@ fn running_clients_move_from_apache_kafka() {
     suite::run_beside(EXPECTED, java, &suite::log_path(EXPECTED.suite), |said| {
         let Some(kafka) = kafka.take_if(|_| said.contains("paused\n")) else { return };
         topics.iter().chain(&["trimmed", "compacted"]).for_each(|topic| west.await_equal(&east, topic, 0));
-        west.run("link promote east");
+        west.run("link promote east --accept open-transactions");
         east.write("forgotten", &numbers(0..1));
         west.says("link status", "the source has 1 offset of `forgotten` that this cluster lacks");
         target.lock().unwrap().clone_from(&west.bootstrap);

@@ -30,7 +30,7 @@ fn a_promotion_fences_the_source_aborts_what_is_open_and_takes_every_new_record(
     east.write("orders", &numbers(3..4));
     east.commit("readers", "orders", 2);
     west.mirror(&east);
-    let said = west.run("link promote east --quiet 0s");
+    let said = west.run("link promote east --quiet 0s --accept open-transactions");
     assert!(said.contains("promoted 1 partition"), "{said}");
     assert_eq!(west.committed("readers", "orders"), Some(2));
     assert!(open.commit_transaction(PATIENCE).is_err());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use thalweg_messages::link::{PartitionStatus, Progress, Stage};
+use thalweg_messages::link::{PartitionStatus, Problem, Progress, Stage};
 use thalweg_service::figures::LinkFigures;
 
 use crate::cores::Shared;
@@ -33,7 +33,8 @@ pub(super) fn report(series: &mut Series, shared: &Shared) {
             let mirrors = image.mirrors(link).filter(|(_, mirror)| mirror.stage != Stage::Promoted);
             let stopped = mirrors.flat_map(|(_, mirror)| &mirror.partitions).filter(|it| it.stop.is_some());
             series.add(Metric::link_stopped_partitions, own, stopped.count());
-            series.add(Metric::link_problems, own, progress.problems.len());
+            let faults = progress.problems.iter().filter(|line| !Problem::is_among(line, &[Problem::HiddenCommits]));
+            series.add(Metric::link_problems, own, faults.count());
             series.add(Metric::link_stranded_records, own, progress.stranded.values().sum::<i64>());
             series.add(Metric::link_unfenced_topics, own, image.unfenced_sources(link).count());
             if *is_copying {

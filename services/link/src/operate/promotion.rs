@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_messages::link::{LeftBehind, LinkState, PartitionStatus, Stage, SwitchPlan, SwitchedTopic};
+use thalweg_messages::link::{LeftBehind, LinkState, PartitionStatus, Problem, Stage, SwitchPlan, SwitchedTopic};
 use thalweg_messages::loss::{Loss, LossKind};
 
 use super::losses::{Findings, groups, of_topic, retention, rules, transactions};
@@ -35,6 +35,8 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
             _ => {}
         }
         plan.notes.extend(moving.iter().filter(|_| request.is_dry).filter_map(lag_note));
+        let is_about_commits = |line: &&String| Problem::is_among(line, &[Problem::Commits, Problem::HiddenCommits]);
+        plan.notes.extend(view.status.problems.iter().filter(|_| request.is_dry).filter(is_about_commits).cloned());
         let deleted = inspection.topics.iter().filter(|(_, sight)| matches!(sight, Sight::Deleted) && !link.is_thalweg);
         plan.notes.extend(
             deleted.map(|(name, _)| format!("the source has deleted `{name}`; its mirror is promoted as it is")),

@@ -29,6 +29,9 @@ use crate::limits::{OFFSETS_INTERVAL, SWITCH_PATIENCE};
 use crate::status::View;
 use crate::{Error, Record, Result, Site, SourceCluster, remote};
 
+const HIDDEN_LOG: &str = "the link's user may not read the source's topic `__transaction_state`, \
+                          so Flink's exactly-once jobs cannot start here from their savepoints";
+
 pub(super) struct Commits<C: SourceCluster> {
     /// `None` until it is loaded. The source is never asked while it is locked.
     waiting: Mutex<Option<Waiting>>,
@@ -121,7 +124,17 @@ async fn add_offer<S: Site>(lead: &Lead<S>, offer: &mut Offer, asked_ms: i64, en
 async fn read_source_log<S: Site>(lead: &Lead<S>, look: Look) -> Result<()> {
     let ended = ended_topics(lead, look);
     let log = &mut *lead.commits.source_log.lock().await;
-    let read = log.read(&lead.control).await.and_then(|()| log.check_current());
+    let read = match log.read(&lead.control).await {
+        Err(error) if remote::is_forbidden(&error) => {
+            lead.tell(Problem::HiddenCommits, Some(HIDDEN_LOG.to_owned()));
+            return Ok(());
+        }
+        Ok(()) => {
+            lead.tell(Problem::HiddenCommits, None);
+            log.check_current()
+        }
+        failure => failure,
+    };
 
     // It stays set if this round fails, or gives way to a failover.
     if lead.commits.must_repeat.replace(true) || look == Look::Last {

@@ -75,7 +75,7 @@ impl<C: SourceCluster> SourceLog<C> {
         for broker in brokers {
             if let Err(error) = self.read_broker(source, &topic, broker).await {
                 self.lanes.remove(&broker);
-                outcome = Err(if remote::is_forbidden(&error) { forbidden() } else { error });
+                outcome = Err(error);
             }
         }
         outcome
@@ -156,20 +156,13 @@ impl<C: SourceCluster> SourceLog<C> {
 
 /// `None` if the source has never had a transaction.
 async fn find(source: &impl SourceCluster) -> Result<Option<Topic>> {
-    match source.topics(Some(&[STATE_TOPIC])).await?.pop() {
-        Some(topic) => Ok(Some(topic)),
-        None if source.is_deleted(STATE_TOPIC).await? => Ok(None),
-        None => Err(forbidden()),
+    let topic = source.topics(Some(&[STATE_TOPIC])).await?.pop();
+    if topic.is_none() && !source.is_deleted(STATE_TOPIC).await? {
+        thalweg_client::check(STATE_TOPIC, ErrorCode::TopicAuthorizationFailed.code())?;
     }
+    Ok(topic)
 }
 
 fn leaderless() -> Error {
     Error::Unavailable(format!("a partition of the source's {STATE_TOPIC} has no leader"))
-}
-
-fn forbidden() -> Error {
-    Error::Invalid(format!(
-        "the link's user may not read the source's topic `{STATE_TOPIC}`, \
-         so Flink's exactly-once jobs cannot start here from their savepoints"
-    ))
 }
