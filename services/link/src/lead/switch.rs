@@ -84,7 +84,7 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
             if let Err(error) = cuts::store_last_ties(lead, view).await {
                 tracing::info!(link = run.name(), %error, "the ties of a promotion's last commits stay unknown");
             }
-            let unfinished_commits = commits::carry_last(lead, view).await;
+            let unfinished_commits = commits::carry_last(lead).await;
             let unfinished_entries = entries::follow(lead).await;
             Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries).or(unfinished_commits))
         }

@@ -1,6 +1,6 @@
 //! Follows a partition of another cluster's transaction log, for a source that reports no commits itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_messages::link::Commit;
 use thalweg_protocol::StrBytes;
@@ -69,9 +69,10 @@ impl ForeignLog {
         self.taken = ChangeNumber::default();
     }
 
-    /// Whether a commit is decided, and its markers may be on their way.
-    pub fn is_committing(&self) -> bool {
-        self.unfinished.values().any(|record| record.state == State::PrepareCommit)
+    /// Whether a commit in one of these topics is decided, and its markers may be on their way.
+    pub fn is_committing(&self, topics: &BTreeSet<String>) -> bool {
+        let decided = self.unfinished.values().filter(|record| record.state == State::PrepareCommit);
+        decided.flat_map(|record| &record.partitions).any(|partition| topics.contains(partition.topic.as_str()))
     }
 
     /// The producer and the transactional id of some unfinished transactions.

@@ -195,7 +195,7 @@ fn a_foreign_log_gives_a_commit_only_after_its_markers() {
 
     let mut log = ForeignLog::default();
     earlier.iter().for_each(|batch| log.read(batch).unwrap());
-    assert!(log.take_news().is_empty() && log.is_committing());
+    assert!(log.take_news().is_empty() && log.is_committing(&["orders".to_owned()].into()));
     log.read(completion).unwrap();
     assert_eq!(log.take_news(), east.commits());
 

@@ -12,6 +12,7 @@ mod waiting;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use thalweg_client::metadata::Topic;
 use thalweg_messages::link::{CommitQuery, CommitReport, Offer, OfferRequest, Problem, Since, Stage};
@@ -29,6 +30,8 @@ use crate::limits::{OFFSETS_INTERVAL, SWITCH_PATIENCE};
 use crate::status::View;
 use crate::{Error, Record, Result, Site, SourceCluster, remote};
 
+/// The source may be switched off after a promotion, so the link does not ask it for ever.
+const LAST_LOOK_TIME_MAX: Duration = Duration::from_secs(900);
 const HIDDEN_LOG: &str = "the link's user may not read the source's topic `__transaction_state`, \
                           so Flink's exactly-once jobs cannot start here from their savepoints";
 
@@ -42,6 +45,8 @@ pub(super) struct Commits<C: SourceCluster> {
     are_offered: Cell<Option<bool>>,
     /// A rewind has withdrawn commits that `source_log` has given.
     must_repeat: Cell<bool>,
+    /// A promotion may have gone ahead without its last commits. The rounds look for them until then.
+    last_look_until: Cell<Option<Instant>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -59,6 +64,7 @@ impl<C: SourceCluster> Commits<C> {
             source_log: Mutex::new(SourceLog::new()),
             are_offered: Cell::new(if has_cuts { None } else { Some(false) }),
             must_repeat: Cell::default(),
+            last_look_until: Cell::default(),
         }
     }
 }
@@ -80,7 +86,12 @@ fn is_supported<S: Site>(lead: &Lead<S>) -> bool {
 
 async fn round<S: Site>(lead: &Lead<S>) -> Result<()> {
     let mut read = Ok(());
-    if lead.commits.are_offered.get() == Some(false) && lead.has_mirror(Stage::is_copying) {
+    if lead.commits.last_look_until.get().is_some_and(|until| lead.site.now() < until) {
+        read = read_last(lead).await;
+        if read.is_ok() {
+            lead.commits.last_look_until.set(None);
+        }
+    } else if lead.commits.are_offered.get() == Some(false) && lead.has_mirror(Stage::is_copying) {
         read = read_source_log(lead, Look::Routine).await;
     }
     store_arrived(lead).await.and(read)
@@ -145,7 +156,7 @@ async fn read_source_log<S: Site>(lead: &Lead<S>, look: Look) -> Result<()> {
     change(lead, |waiting| waiting.add(report, &topics, &ended)).await?;
     lead.commits.must_repeat.set(topics.ends.values().any(Option::is_none));
 
-    if look == Look::Last && log.is_committing() {
+    if look == Look::Last && log.is_committing(&ended) {
         return Err(Error::Unavailable("the source is completing a commit".to_owned()));
     }
     read
@@ -184,13 +195,14 @@ fn topic_ends(topic: &Topic, ends: Vec<Option<i64>>, as_of_ms: i64) -> Option<To
 }
 
 /// For the sealed mirrors of a promotion. Returns what a repetition may still copy.
-pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Option<String> {
+pub(super) async fn carry_last<S: Site>(lead: &Lead<S>) -> Option<String> {
     if !is_supported(lead) {
         return None;
     }
     // Producers wait for the promotion.
-    let read = unless(lead.site.sleep(SWITCH_PATIENCE), read_last(lead, view)).await;
+    let read = unless(lead.site.sleep(SWITCH_PATIENCE), read_last(lead)).await;
     let read = read.unwrap_or_else(|| Err(Error::Unavailable("the source does not respond".to_owned())));
+    lead.commits.last_look_until.set(read.is_err().then(|| lead.site.now() + LAST_LOOK_TIME_MAX));
 
     let error = store_arrived(lead).await.and(read).err()?;
     lead.tell(Problem::Commits, Some(error.to_string()));
@@ -198,7 +210,7 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Option<S
 }
 
 /// Reads all commits again, because a producer with one epoch for many transactions reports no changes.
-async fn read_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<()> {
+async fn read_last<S: Site>(lead: &Lead<S>) -> Result<()> {
     let ended = ended_topics(lead, Look::Last);
     if lead.commits.are_offered.get() != Some(false) {
         let request = OfferRequest {
@@ -211,7 +223,7 @@ async fn read_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<()> {
         let mut offer = remote::offer(&lead.control, request).await?;
         if offer.commits.is_some() {
             add_offer(lead, &mut offer, asked_ms, &ended).await?;
-            return check_whole(&offer, view);
+            return check_whole(&offer, &ended);
         }
     }
     read_source_log(lead, Look::Last).await
@@ -228,9 +240,8 @@ fn ended_topics<S: Site>(lead: &Lead<S>, look: Look) -> BTreeSet<String> {
     ended.map(|(topic, _)| lead.link.source_name(&topic.name).to_owned()).collect()
 }
 
-fn check_whole(offer: &Offer, view: &View) -> Result<()> {
-    let sealed = view.in_stage(Stage::Sealed);
-    let trouble = sealed.iter().find_map(|seen| offer.topics.get(seen.source_name)?.trouble.clone());
+fn check_whole(offer: &Offer, ended: &BTreeSet<String>) -> Result<()> {
+    let trouble = ended.iter().find_map(|name| offer.topics.get(name)?.trouble.clone());
     let trouble = trouble.or_else(|| offer.lacks_commits.then(|| "a transaction coordinator is busy".to_owned()));
     trouble.map_or(Ok(()), |trouble| Err(Error::Unavailable(format!("at the source, {trouble:.300}"))))
 }

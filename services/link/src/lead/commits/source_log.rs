@@ -1,6 +1,6 @@
 //! Reads the commits of a source whose offers have none, such as Apache Kafka, from its transaction log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use thalweg_client::fetch::FetchedTopic;
@@ -135,8 +135,8 @@ impl<C: SourceCluster> SourceLog<C> {
         }
     }
 
-    pub(super) fn is_committing(&self) -> bool {
-        self.partitions.values().any(|followed| followed.log.is_committing())
+    pub(super) fn is_committing(&self, topics: &BTreeSet<String>) -> bool {
+        self.partitions.values().any(|followed| followed.log.is_committing(topics))
     }
 
     /// A partition that is behind has none, because its later records may withdraw them.
