@@ -39,7 +39,10 @@ fn a_partition_is_recovered_only_with_execute() {
     assert!(run(&["cluster", "recover", "pair:0", "--keep", &keep]).ok().contains("nothing was changed"));
     assert!(run(&["cluster", "recover"]).ok().contains("pair"), "it has no leader yet");
     let done = run(&["cluster", "recover", "pair:0", "--keep", &keep, "--execute"]);
-    assert!(done.ok().contains("went on alone"), "{done}");
+    assert!(done.ok().contains("went on alone") && done.ok().contains("FORK OFFSET"), "{done}");
+    let topic = run(&["topic", "describe", "pair", "--json"]).json();
+    let fork = &topic["topics"][0]["forks"][0];
+    assert_eq!((&fork["offset"], &fork["cause"]), (&json!(3), &json!("recovery")), "{topic}");
     assert_eq!(run(&["consume", "pair", "-e"]).ok(), "a\nb\nc\n");
 }
 
