@@ -47,7 +47,7 @@ pub const ACTIONS: &[&str] = &[
     "cluster.set_feature", "cluster.rebalance", "cluster.recover_metadata",
     "node.start", "node.stop", "node.join", "node.set_state", "node.unregister", "node.add_voter", "node.remove_voter",
     "link.create", "link.alter", "link.delete", "link.promote", "link.cancel", "link.failover", "link.failback",
-    "link.resume", "link.fence", "link.unfence", "link.drill",
+    "link.resume", "link.hand-back", "link.fence", "link.unfence", "link.drill",
     "backup.create", "backup.delete", "backup.forget_cluster", "backup.reset_store", "cluster.restore", "topic.restore",
     "backup.claim_folder", "backup.expire_unnamed", "backup.cancel_job",
     "schema.register", "schema.delete", "schema.set_config", "schema.delete_config", "schema.set_mode",

@@ -8,6 +8,7 @@ mod flink;
 mod follow;
 mod kafka;
 mod losses;
+mod moved;
 mod old_site;
 pub mod pace;
 mod promote;

@@ -6,6 +6,7 @@ mod effect;
 pub mod group;
 mod load;
 mod partition;
+mod position;
 mod reply;
 #[cfg(test)]
 mod script;
@@ -18,6 +19,7 @@ pub use codec::own;
 pub use effect::{AppendToken, Effect, Guard, ReplyToken};
 pub use load::LoadError;
 pub use partition::partition_for;
+pub use position::{Position, ResetRule, Verdict, Writer};
 pub use reply::{ReplyKind, ReplyTo};
 use shard::Phase;
 pub use shard::{Effects, Shard};

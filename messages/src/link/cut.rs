@@ -100,6 +100,18 @@ pub struct GroupOffset {
     pub has_epoch: bool,
 }
 
+/// A group's position in a mirror that a client has committed at this site.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct MovedPosition {
+    pub group: String,
+    pub is_share: bool,
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
+    /// The source's position when the group moved here, if it had one.
+    pub moved_at: Option<i64>,
+}
+
 /// The rounds of a cut, which go to every node, and the steps around a rewind.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -154,8 +166,7 @@ pub enum CutStep {
     Checksums {
         before: Vec<(u64, i64)>,
     },
-    /// The group coordinators remove the readers of these topics that they know only from their logs. The others must
-    /// send a heartbeat soon.
+    /// A link of release 0.4.0 sends it after a failback. It has no effect.
     EndSessions {
         topics: Vec<String>,
     },
@@ -163,6 +174,10 @@ pub enum CutStep {
     StoreCommits {
         withdrawn_topics: BTreeSet<String>,
         commits: Vec<Commit>,
+    },
+    /// The group and share coordinators report [`Survey::moved`] in these sorted topics. Requires cluster level 7.
+    Moved {
+        topics: Vec<String>,
     },
     /// The leaders report the transactions that were open at these ends.
     OpenAt {
@@ -197,7 +212,7 @@ pub struct Survey {
     /// For the partitions in `led` that are being reassigned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quorums: Vec<Quorum>,
-    /// Those of `groups` that have members, if the cluster has links.
+    /// Those of `groups` that have members or have moved here, if the cluster has links.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub active_groups: Vec<String>,
     /// The partitions that lack a commit's marker, which others may have.
@@ -230,6 +245,8 @@ pub struct Survey {
     /// The commits that were decided before a hold.
     #[serde(default, skip_serializing_if = "CommitReport::is_empty")]
     pub commits: CommitReport,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moved: Vec<MovedPosition>,
 }
 
 impl Survey {
@@ -252,5 +269,6 @@ impl Survey {
         self.fenced.extend(other.fenced);
         self.commits.add(other.commits);
         self.staging.extend(other.staging);
+        self.moved.extend(other.moved);
     }
 }

@@ -15,7 +15,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub use self::commits::{Commit, CommitCursor, CommitOutcome, CommitQuery, CommitReport};
-pub use self::cut::{Bounds, Cut, CutKind, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Quorum, Survey};
+pub use self::cut::{
+    Bounds, Cut, CutKind, CutStep, CutTopic, End, GroupOffset, GroupOffsets, MovedPosition, Quorum, Survey,
+};
 pub use self::offer::{
     Digests, GroupPosition, History, LinkMark, LinkMarks, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie,
 };
@@ -195,6 +197,12 @@ pub enum LinkRequest {
         name: String,
         topics: String,
     },
+    /// Gives the matching groups the source's positions in the matching mirrors again.
+    HandBack {
+        name: String,
+        groups: String,
+        topics: String,
+    },
     Drill {
         name: String,
     },
@@ -290,6 +298,8 @@ pub enum LinkReply {
     Plan(Plan),
     /// The topics that a request has changed.
     Topics(Vec<String>),
+    /// The positions that a request has handed back, as they were before.
+    Positions(Vec<MovedPosition>),
     Drill(Drill),
     Switch(SwitchPlan),
     Offer(Offer),

@@ -14,8 +14,7 @@ pub enum Problem {
     SourceGroups,
     GroupOffsets,
     SharePositions,
-    ActiveGroups,
-    ActiveShareGroups,
+    MovedGroups,
     RewoundGroups,
     GroupSettings,
     ShareSettings,
@@ -35,14 +34,12 @@ impl Problem {
     /// Settings that the mirrors or the groups lack.
     pub const SETTINGS: [Self; 3] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings];
     /// Positions, rules and quotas that this cluster lacks.
-    pub const STATE: [Self; 13] = [
+    pub const STATE: [Self; 11] = [
         Self::HeldGroups,
         Self::CutOffsets,
         Self::SourceGroups,
         Self::GroupOffsets,
         Self::SharePositions,
-        Self::ActiveGroups,
-        Self::ActiveShareGroups,
         Self::RewoundGroups,
         Self::Rules,
         Self::HeldGrants,
@@ -66,8 +63,7 @@ impl Problem {
             Self::SourceGroups => "the source's groups",
             Self::GroupOffsets => "the groups' offsets",
             Self::SharePositions => "the share groups' positions",
-            Self::ActiveGroups => "groups with members in this cluster keep their own offsets",
-            Self::ActiveShareGroups => "groups that are in use in this cluster keep their own share positions",
+            Self::MovedGroups => "the groups that have moved here",
             Self::RewoundGroups => "the groups after a rewind",
             Self::GroupSettings => "the groups' settings",
             Self::ShareSettings => "the share groups' settings",

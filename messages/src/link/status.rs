@@ -1,6 +1,6 @@
 //! The state of links and their mirrors, as nodes report it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -195,6 +195,9 @@ pub struct LinkStatus {
     /// The source's matching topics without a mirror.
     #[serde(default)]
     pub left_behind: BTreeMap<String, LeftBehind>,
+    /// The groups whose positions belong to this site, each with those mirrors.
+    #[serde(default)]
+    pub moved_groups: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl LinkStatus {

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use thalweg_coordinator::group::ROLL_CALL_MS;
-
 pub(crate) const LINKS_MAX: usize = 32;
 pub(crate) const NAME_BYTES_MAX: usize = 64;
 pub(crate) const LOGIN_BYTES_MAX: usize = 512 << 10;
@@ -32,9 +30,9 @@ pub(crate) const OFFSETS_INTERVAL: Duration = Duration::from_secs(1);
 /// A cut takes the positions within another second.
 pub(crate) const SHARES_INTERVAL: Duration = Duration::from_secs(4);
 pub(crate) const FIRST_SHARES_PATIENCE: Duration = Duration::from_secs(2);
-/// The offsets in this cluster are read again, because they may have expired or been changed.
+/// The offsets in this cluster are written again, because they may have expired or been deleted.
 pub(crate) const OFFSETS_CHECK_INTERVAL: Duration = Duration::from_secs(30);
-/// A link with a prefix commits unchanged offsets again, so that they do not expire. Each leader begins a full interval.
+/// A link with a prefix commits unchanged offsets again, so that they do not expire.
 pub(crate) const RENEWAL_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 pub(crate) const RENEWALS_PER_RETENTION: u32 = 4;
 pub(crate) const FENCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -65,12 +63,6 @@ pub(crate) const SWITCH_PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) const LIVE_SOURCE_PATIENCE: Duration = Duration::from_secs(3);
 /// A failover loses the source's last seconds. A mirror that was further behind by then needs consent.
 pub(crate) const STALE_AGE_MIN: Duration = Duration::from_secs(60);
-/// A switch does without the groups that this cluster has not described by then.
-pub(crate) const OWN_GROUPS_PATIENCE: Duration = Duration::from_secs(2);
-/// Above the default session timeout of 45 s.
-pub(crate) const DEAD_MEMBERS_PATIENCE: Duration = Duration::from_secs(60);
-/// With time for the coordinators to store the removals.
-pub(crate) const ROLL_CALL_PATIENCE: Duration = Duration::from_millis(ROLL_CALL_MS.unsigned_abs() + 5000);
 /// A promotion leaves its source writable while a mirror is further behind.
 pub(crate) const FENCE_LAG_MAX: Duration = Duration::from_secs(30);
 /// A promotion is cancelled after this time with an obstacle, so that its source takes writes again.

@@ -2,7 +2,7 @@
 
 #![expect(async_fn_in_trait, reason = "a link's task stays on its thread")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -156,8 +156,6 @@ pub enum GroupKind {
 #[derive(Default)]
 pub struct Groups {
     pub listed: Vec<(GroupKind, String)>,
-    /// The consumer groups among them that have members.
-    pub with_members: BTreeSet<String>,
     /// The failure of a broker whose groups are missing.
     pub gap: Option<String>,
 }

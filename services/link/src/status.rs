@@ -1,6 +1,6 @@
 //! Joins the metadata of a link with what the nodes report.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -73,6 +73,7 @@ impl View {
             cut_age_ms: cut_ms.map(|at_ms| age_ms(at_ms, now_ms)),
             problems: problems.into_iter().take(PROBLEMS_MAX).cloned().collect(),
             mirrors,
+            moved_groups: BTreeMap::new(),
             left_behind: reports.iter().flat_map(|report| report.left_behind.clone()).collect(),
         };
         Self { image, link, status, now }

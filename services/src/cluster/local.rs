@@ -175,10 +175,6 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
         Ok(ends.concat().iter().all(|end| *end == Some(0)))
     }
 
-    async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
-        self.as_ref().commit_offsets(group, offsets).await
-    }
-
     async fn reset_group(&self, reset: GroupReset) -> Result<()> {
         if self.image().level < ClusterLevel::SAFEGUARDS {
             return self.as_ref().reset_empty_group(reset).await;
@@ -188,6 +184,7 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
         let outcome = self.as_ref().broker.ask_cores(|reply| Job::ResetGroup { reset, reply }).await?;
         outcome.map_err(|code| match code {
             ErrorCode::GroupIdNotFound => Error::Invalid("a group of another kind has its name".to_owned()),
+            ErrorCode::NonEmptyGroup => Error::Invalid("it has members".to_owned()),
             ErrorCode::UnsupportedVersion => Error::Invalid("share groups are switched off".to_owned()),
             ErrorCode::InvalidGroupId | ErrorCode::GroupMaxSizeReached => Error::Invalid(code.name().to_owned()),
             _ => Error::Unavailable(format!("cannot set the offsets of group `{group:.100}`: {}", code.name())),
@@ -209,9 +206,5 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
 
     async fn share_offsets(&self, group: &str) -> Result<TopicOffsets> {
         shares::offsets(self.as_ref().client.clone(), group).await
-    }
-
-    async fn set_share_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<()> {
-        shares::set_offsets(self.as_ref().client.clone(), group, offsets).await
     }
 }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+pub use thalweg_coordinator::ResetRule;
 pub use thalweg_coordinator::group::{GroupReset, TopicReset};
 use thalweg_messages::link::{Cut, CutStep, GroupOffset, Survey};
 use thalweg_model::config::Config;
@@ -48,12 +49,10 @@ pub trait Cluster: Clone + 'static {
     /// The newest cut of a link's source whose records have all arrived.
     async fn link_cut(&self, link: &Link) -> Result<Option<Cut>>;
     async fn is_empty(&self, topic: &str) -> Result<bool>;
-    /// Returns false if the group has members, which keep their own offsets.
-    async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool>;
 
     /// Sets a group's offsets and fences the members that read those topics (ADR 0078). Returns when both are durable.
     /// Fails with [`Error::Invalid`] if a repetition is of no use. Below cluster level 7 the topics must exist, and a
-    /// group with members is refused.
+    /// group with members is refused. A link's [`ResetRule`] holds only from that level on.
     async fn reset_group(&self, reset: GroupReset) -> Result<()>;
 
     /// Those of the wanted groups that exist. A cluster whose coordinators answer no admin requests has none.
@@ -74,11 +73,6 @@ pub trait Cluster: Clone + 'static {
     /// A share group's start offsets. Those whose state has no leader are absent.
     async fn share_offsets(&self, _group: &str) -> Result<TopicOffsets> {
         Ok(TopicOffsets::new())
-    }
-
-    /// Fails with [`Error::Invalid`] if a repetition is of no use, such as for a group with members.
-    async fn set_share_offsets(&self, _group: &str, _offsets: &TopicOffsets) -> Result<()> {
-        Err(Error::Invalid("this cluster has no share groups".to_owned()))
     }
 }
 

@@ -3,9 +3,8 @@
 use futures::executor::block_on;
 use rdkafka::producer::FutureRecord;
 use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::CreateAclsRequest;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
-use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
-use thalweg_protocol::messages::{CreateAclsRequest, GroupId, JoinGroupRequest};
 use thalweg_protocol::records::BatchHeader;
 use thalweg_testkit::Options;
 
@@ -196,27 +195,6 @@ fn a_promotion_needs_consent_for_a_topic_that_its_user_cannot_see() {
 
     west.refuses("link promote east", "the source's `salaries` would stay behind");
     west.run("link promote east --quiet 0s --accept removed-records");
-}
-
-#[test]
-fn a_rewind_needs_consent_for_a_group_whose_members_would_skip_records() {
-    let ((_east, east), (_west, west)) = (one(), one());
-    mirrored(&east, &west);
-    west.run("link failover east --rehearsal");
-    west.write("orders", &numbers(100..104));
-    west.commit("readers", "orders", 9);
-
-    let join = JoinGroupRequest::default()
-        .with_group_id(GroupId(StrBytes::from_static_str("readers")))
-        .with_session_timeout_ms(600_000)
-        .with_rebalance_timeout_ms(600_000)
-        .with_protocol_type(StrBytes::from_static_str("consumer"))
-        .with_protocols(vec![JoinGroupRequestProtocol::default().with_name(StrBytes::from_static_str("range"))]);
-    let mut member = wire::Client::connect(&west.bootstrap);
-    assert_eq!(member.ask(3, &join).error_code, 0);
-
-    west.refuses("link follow east --force", "group `readers`: it has members");
-    west.run("link follow east --force --accept missing-offsets");
 }
 
 #[test]

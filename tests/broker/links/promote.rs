@@ -12,7 +12,7 @@ use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ErrorCode, StrBytes};
 
 use super::site::{send, transact};
-use super::{Broker, PATIENCE, becomes, numbers, one};
+use super::{PATIENCE, becomes, numbers, one};
 use crate::{records, wire};
 
 /// With situations 1, 2 and 8.
@@ -92,24 +92,8 @@ fn members_that_have_moved_are_told_to_join_again() {
 
 #[test]
 fn a_group_with_a_dead_member_at_the_old_site_gets_its_offset_back() {
-    promote_back_beside_a_dead_member(12_000, |_| ());
-}
-
-#[test]
-fn a_failback_shortens_the_session_of_a_dead_member() {
-    promote_back_beside_a_dead_member(600_000, |_| ());
-}
-
-#[test]
-fn a_failback_removes_the_members_from_before_a_restart() {
-    promote_back_beside_a_dead_member(600_000, |node| {
-        node.kill9();
-        node.restart();
-    });
-}
-
-fn promote_back_beside_a_dead_member(session_timeout_ms: i32, before_failback: fn(&mut Broker)) {
-    let ((mut node, east), (_west, west)) = (one(), one());
+    let session_timeout_ms = 600_000;
+    let ((_east, east), (_west, west)) = (one(), one());
     east.run("topic create orders");
     east.write("orders", &numbers(0..3));
     east.commit("readers", "orders", 1);
@@ -127,7 +111,6 @@ fn promote_back_beside_a_dead_member(session_timeout_ms: i32, before_failback: f
     let joined = member.ask(3, &join);
     let sync = SyncGroupRequest::default().with_group_id(join.group_id).with_generation_id(joined.generation_id);
     assert_eq!(member.ask(3, &sync.with_member_id(joined.member_id)).error_code, 0);
-    before_failback(&mut node);
 
     west.run("link failback east");
     east.says("link status", "`east`: mirroring");

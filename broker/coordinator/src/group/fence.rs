@@ -70,7 +70,7 @@ impl GroupShard {
 }
 
 impl Group {
-    fn readers_of(&self, is_topic: TopicFilter<'_>, cluster: &Cluster) -> Vec<StrBytes> {
+    pub(super) fn readers_of(&self, is_topic: TopicFilter<'_>, cluster: &Cluster) -> Vec<StrBytes> {
         if let Some(group) = self.modern.current() {
             return group.readers_of(is_topic, cluster);
         }

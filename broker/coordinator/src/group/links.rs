@@ -1,21 +1,19 @@
-//! The group coordinator's part in the cuts and the failbacks of links (ADR 0061).
+//! The group coordinator's part in links: their cuts (ADR 0061), and the positions that they copy (ADR 0082).
 
-use std::collections::BTreeSet;
-
+use thalweg_messages::link::MovedPosition;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::records::BatchView;
 
-use super::classic::Group;
-use super::effect::Effect;
+use super::append::Change;
+use super::caller::own;
+use super::classic::{CommittedOffset, Group};
+use super::context::Context;
 use super::load::LOG;
-use super::record::Record;
-use super::record_codec;
+use super::offsets::reset::{GroupReset, TopicReset};
+use super::record::{OffsetKey, Record};
 use super::shard::GroupShard;
-use super::timers::{GroupTimer, TimerKey};
-use crate::{LoadError, Now};
-
-/// Above the default of `group.consumer.max.heartbeat.interval.ms`. A live member that misses it joins again.
-pub const ROLL_CALL_MS: i64 = 20_000;
+use super::{ErrorCode, record_codec};
+use crate::{LoadError, Position, ResetRule, Verdict, Writer};
 
 /// Calls `each` with the group of every offset in a transactional batch of `__consumer_offsets`.
 pub fn each_staged(batch: &BatchView<'_>, each: &mut dyn FnMut(&str)) -> Result<(), LoadError> {
@@ -30,31 +28,133 @@ pub fn each_staged(batch: &BatchView<'_>, each: &mut dyn FnMut(&str)) -> Result<
 }
 
 impl GroupShard {
-    /// In the groups that read these topics, removes the members that have been silent since the shard was loaded. The
-    /// others stay only if they send a heartbeat within [`ROLL_CALL_MS`].
-    pub fn call_roll(&mut self, topics: &[String], now: Now) -> Vec<Effect> {
-        let readers = self.groups.values().filter(|group| group.has_readers_of(topics));
-        let readers: BTreeSet<&StrBytes> = readers.map(|group| &group.id).collect();
+    /// The durable offsets in these topics that belong to this site. `None` unless the shard is serving.
+    pub fn moved_positions(&self, is_topic: impl Fn(&str) -> bool) -> Option<Vec<MovedPosition>> {
+        self.check_serving().ok()?;
+        let mut moved = Vec::new();
+        for (id, group) in &self.groups {
+            for (topic, offsets) in group.offsets.iter().filter(|(topic, _)| is_topic(topic)) {
+                let Some(mirror) = self.cx.cluster.mirror(topic) else { continue };
+                for (partition, at) in offsets.iter().filter(|(_, at)| at.writer.has_moved_to(mirror)) {
+                    moved.push(MovedPosition {
+                        group: id.to_string(),
+                        is_share: false,
+                        topic: topic.to_string(),
+                        partition: *partition,
+                        offset: at.offset,
+                        moved_at: at.writer.moved_at(),
+                    });
+                }
+            }
+        }
+        Some(moved)
+    }
 
-        let is_called = |key: &&TimerKey| matches!(key.timer, GroupTimer::Session(_)) && readers.contains(&key.group);
-        let timers = &mut self.cx.timers;
-        let ended: Vec<TimerKey> = timers.restored().filter(is_called).cloned().collect();
-        for key in ended {
-            timers.schedule(key, now.monotonic);
+    /// Whether the group has members, or a position that belongs to this site.
+    pub fn is_group_active(&self, id: &StrBytes) -> bool {
+        let Some(group) = self.groups.get(id) else { return false };
+        let has_moved = group.offsets.iter().any(|(topic, offsets)| {
+            let mirror = self.cx.cluster.mirror(topic);
+            mirror.is_some_and(|mirror| offsets.values().any(|at| at.writer.has_moved_to(mirror)))
+        });
+        has_moved || !group.has_no_members()
+    }
+
+    /// Stores those of a link's positions that its rule lets through. The share coordinator judges a share group's.
+    pub(super) fn copy_positions(&mut self, reset: &GroupReset, topics: &[&TopicReset]) -> Result<(), ErrorCode> {
+        let id = own(&reset.group);
+        if reset.is_share {
+            self.check_no_readers(reset, &|name| topics.iter().any(|topic| topic.name == name))?;
+            if reset.rule == ResetRule::Renewing {
+                return Ok(());
+            }
+            return self.note_share_reset(&id, topics).map_err(|refusal| refusal.code);
         }
 
-        let deadline = now.monotonic.plus(ROLL_CALL_MS);
-        let shortened: Vec<TimerKey> = timers.due_after(deadline).filter(is_called).cloned().collect();
-        for key in shortened {
-            timers.schedule(key, deadline);
+        let mut changes = Vec::new();
+        let mut outcome = Ok(());
+        for topic in topics {
+            outcome = outcome.and(self.add_copies(reset, topic, &mut changes));
         }
-        self.tick(now)
+
+        if !changes.is_empty() {
+            self.create_group(&id);
+            if let Some(group) = self.groups.get_mut(&id) {
+                group.write_apart(changes, &mut self.cx);
+            }
+        }
+        outcome
+    }
+
+    /// Fails if a position must wait: for the topic's readers, or for a write or transaction that may replace it.
+    fn add_copies(&self, reset: &GroupReset, topic: &TopicReset, changes: &mut Vec<Change>) -> Result<(), ErrorCode> {
+        let group = self.group(&reset.group);
+        let mirror = self.cx.cluster.mirror(&topic.name);
+        let name = own(&topic.name);
+        let no_readers = self.check_no_readers(reset, &|name| name == topic.name);
+
+        let mut outcome = Ok(());
+        for (partition, at) in &topic.offsets {
+            let present = group.and_then(|group| group.offsets.of(&name, *partition));
+            let present = present.filter(|present| present.is_of(topic.id));
+            let wanted = self.offset_of_reset(topic, at);
+
+            let value = match (reset.rule.judge(mirror, present.map(CommittedOffset::position), at.offset), present) {
+                (Verdict::Keep, _) => continue,
+                (Verdict::Mark(writer), Some(present)) => {
+                    CommittedOffset { committed_at: wanted.committed_at, ..present.clone() }.written_by(writer)
+                }
+                (_, Some(present)) if reset.rule != ResetRule::Renewing && present.is_like(&wanted) => continue,
+                _ => wanted,
+            };
+
+            if no_readers.is_err() {
+                outcome = no_readers;
+            } else if group.is_some_and(|group| group.is_changing(&name, *partition)) {
+                outcome = outcome.and(Err(ErrorCode::UnstableOffsetCommit));
+            } else {
+                let key = OffsetKey { group: own(&reset.group), topic: name.clone(), partition: *partition };
+                changes.push(Change::Offset { key, value: Some(value) });
+            }
+        }
+        outcome
+    }
+
+    fn check_no_readers(&self, reset: &GroupReset, is_topic: &dyn Fn(&str) -> bool) -> Result<(), ErrorCode> {
+        let has_readers = |group: &Group| !group.readers_of(is_topic, &self.cx.cluster).is_empty();
+        if reset.rule.waits_for_readers() && self.group(&reset.group).is_some_and(has_readers) {
+            return Err(ErrorCode::NonEmptyGroup);
+        }
+        Ok(())
     }
 }
 
 impl Group {
-    fn has_readers_of(&self, topics: &[String]) -> bool {
-        let is_read = |topic: &String| self.is_subscribed_to(topic) || self.offsets.contains_key(topic.as_bytes());
-        !self.has_no_members() && topics.iter().any(is_read)
+    /// The writer of a client's commit.
+    pub(super) fn writer_of_commit(&self, key: &OffsetKey, cx: &Context) -> Writer {
+        let Some(mirror) = cx.cluster.mirror(&key.topic) else { return Writer::Unknown };
+        let before = self.offsets.of(&key.topic, key.partition).map(CommittedOffset::position);
+        Writer::of_commit(&cx.cluster.image(), Some(mirror), before)
+    }
+
+    /// Whether a write in flight or an open transaction may replace this offset.
+    pub(super) fn is_changing(&self, topic: &StrBytes, partition: i32) -> bool {
+        self.offsets_in_flight.contains_key(&(topic.clone(), partition)) || self.pending.has(topic, partition)
+    }
+}
+
+impl CommittedOffset {
+    const fn position(&self) -> Position {
+        Position { offset: self.offset, writer: self.writer }
+    }
+
+    fn is_like(&self, other: &Self) -> bool {
+        self.offset == other.offset && self.metadata == other.metadata && self.writer == other.writer
+    }
+
+    /// The format that has a request's own retention has no writer, so such an offset gets the broker's retention.
+    pub(super) fn written_by(self, writer: Writer) -> Self {
+        let expires_at = if writer == Writer::Unknown { self.expires_at } else { None };
+        Self { expires_at, writer, ..self }
     }
 }

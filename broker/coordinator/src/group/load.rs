@@ -115,7 +115,6 @@ impl GroupShard {
         for id in self.cx.fenced.clone() {
             self.schedule_end_of_fence(&id);
         }
-        self.cx.timers.note_restored();
         self.schedule_expiry();
         self.follow_forks();
         self.finish()

@@ -50,7 +50,7 @@ pub use consumer::{Assignor, ConsumerConfig, MigrationPolicy, RegexMatches, Rege
 pub use context::GroupConfig;
 pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat, replies};
 pub use forks::own_forks;
-pub use links::{ROLL_CALL_MS, each_staged};
+pub use links::each_staged;
 pub use offsets::fetch::OffsetCursor;
 pub use offsets::reset::{GroupReset, TopicReset};
 pub use readable::{Readable, readable};

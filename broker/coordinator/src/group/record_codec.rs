@@ -19,11 +19,13 @@ use super::consumer::{self, Kind};
 use super::offsets::pending::LogOrder;
 use super::record::{GroupRecord, MemberRecord, OffsetKey, Record};
 use super::{share, streams};
+use crate::Writer;
 pub(crate) use crate::codec::CodecError;
 use crate::codec::{
     USUAL_RECORD_BYTES, bytes, compact, int32, int64, nullable, put_bytes, put_compact, put_length, put_nullable,
     put_string, put_varint, tagged, text,
 };
+use crate::position::TAG_WRITER;
 
 const OFFSET_KEY_VERSION_MAX: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
@@ -75,6 +77,7 @@ pub(crate) fn encode(record: &Record) -> Result<(Bytes, Option<Bytes>), CodecErr
 fn encode_offset(offset: &CommittedOffset) -> Result<Bytes, CodecError> {
     let mut value = BytesMut::with_capacity(USUAL_RECORD_BYTES);
     let with_expiry = offset.expires_at.is_some();
+    debug_assert!(!with_expiry || offset.writer == Writer::Unknown, "version 1 has no tagged fields");
     value.put_i16(if with_expiry { OFFSET_VALUE_VERSION_WITH_EXPIRY } else { OFFSET_VALUE_VERSION });
     value.put_i64(offset.offset);
     if let Some(expires_at) = offset.expires_at {
@@ -85,21 +88,20 @@ fn encode_offset(offset: &CommittedOffset) -> Result<Bytes, CodecError> {
         value.put_i32(offset.leader_epoch.0);
         put_compact(&mut value, &offset.metadata);
         value.put_i64(offset.committed_at.0);
-        put_topic_id(&mut value, offset.topic_id);
+        put_tagged(&mut value, offset.topic_id, offset.writer);
     }
     Ok(value.freeze())
 }
 
-/// Writes the tagged fields: the topic id, if known.
-fn put_topic_id(to: &mut BytesMut, topic_id: Uuid) {
-    if topic_id.is_nil() {
-        put_varint(to, 0);
-    } else {
-        put_varint(to, 1);
+/// Writes the tagged fields: the topic id and the writer, if known.
+fn put_tagged(to: &mut BytesMut, topic_id: Uuid, writer: Writer) {
+    put_varint(to, u64::from(!topic_id.is_nil()) + writer.field_count());
+    if !topic_id.is_nil() {
         put_varint(to, TAG_TOPIC_ID);
         put_varint(to, topic_id.as_bytes().len() as u64);
         to.put_slice(topic_id.as_bytes());
     }
+    writer.put(to);
 }
 
 fn encode_group(group: &GroupRecord) -> Result<Bytes, CodecError> {
@@ -174,18 +176,29 @@ fn decode_offset(mut from: &[u8]) -> Result<CommittedOffset, CodecError> {
     let committed_at = TimestampMs(int64(&mut from, "commit timestamp")?);
     let expires_at = if version == 1 { Some(int64(&mut from, "expire timestamp")?) } else { None };
     let expires_at = expires_at.filter(|at| *at >= 0).map(TimestampMs);
-    let topic_id = if flexible { topic_id(&mut from)? } else { Uuid::nil() };
+    let Tagged { topic_id, writer } = if flexible { tagged_fields(&mut from)? } else { Tagged::default() };
     let order = LogOrder::default();
-    Ok(CommittedOffset { offset, leader_epoch, metadata, topic_id, committed_at, expires_at, order })
+    Ok(CommittedOffset { offset, leader_epoch, metadata, topic_id, committed_at, expires_at, order, writer })
 }
 
-/// Reads the topic id from the tagged fields. Unknown tags are skipped.
-fn topic_id(from: &mut &[u8]) -> Result<Uuid, CodecError> {
-    let mut found = Uuid::nil();
+/// The tagged fields of an offset's value.
+#[derive(Default)]
+struct Tagged {
+    topic_id: Uuid,
+    writer: Writer,
+}
+
+/// Unknown tags are skipped.
+fn tagged_fields(from: &mut &[u8]) -> Result<Tagged, CodecError> {
+    let mut found = Tagged::default();
     tagged(from, |tag, field| {
-        if tag == TAG_TOPIC_ID {
-            let error = CodecError::Length { what: "topic id", length: field.len() as i64 };
-            found = Uuid::from_slice(field).map_err(|_| error)?;
+        match tag {
+            TAG_TOPIC_ID => {
+                let error = CodecError::Length { what: "topic id", length: field.len() as i64 };
+                found.topic_id = Uuid::from_slice(field).map_err(|_| error)?;
+            }
+            TAG_WRITER => found.writer = Writer::decode(field)?,
+            _ => {}
         }
         Ok(())
     })?;

@@ -39,12 +39,6 @@ impl GroupShard {
         Some(all)
     }
 
-    /// Whether the group refuses a link's commits, because it has members.
-    pub fn is_group_active(&self, id: &StrBytes) -> bool {
-        let summary = self.groups.get_index_of(id).and_then(|position| self.summary(position));
-        summary.is_some_and(|summary| summary.members > 0)
-    }
-
     /// The group at `position`, below [`Self::groups_count`]. Deleting a group moves the last one to its position.
     #[must_use]
     pub fn summary(&self, position: usize) -> Option<GroupSummary> {

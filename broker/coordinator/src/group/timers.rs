@@ -38,14 +38,11 @@ pub(crate) struct TimerKey {
 pub(crate) struct Timers {
     queue: BTreeSet<(MonotonicMs, TimerKey)>,
     deadlines: IndexMap<TimerKey, MonotonicMs>,
-    /// Those that are unchanged since the shard was loaded.
-    restored: BTreeSet<TimerKey>,
 }
 
 impl Timers {
     /// Sets or replaces the deadline of `key`.
     pub(crate) fn schedule(&mut self, key: TimerKey, at: MonotonicMs) {
-        self.restored.remove(&key);
         if let Some(previous) = self.deadlines.insert(key.clone(), at) {
             self.queue.remove(&(previous, key.clone()));
         }
@@ -61,7 +58,6 @@ impl Timers {
     }
 
     pub(crate) fn cancel(&mut self, key: &TimerKey) {
-        self.restored.remove(key);
         if let Some(at) = self.deadlines.swap_remove(key) {
             self.queue.remove(&(at, key.clone()));
         }
@@ -69,18 +65,6 @@ impl Timers {
 
     pub(crate) fn is_set(&self, key: &TimerKey) -> bool {
         self.deadlines.contains_key(key)
-    }
-
-    pub(crate) fn note_restored(&mut self) {
-        self.restored.extend(self.deadlines.keys().cloned());
-    }
-
-    pub(crate) fn restored(&self) -> impl Iterator<Item = &TimerKey> {
-        self.restored.iter()
-    }
-
-    pub(crate) fn due_after(&self, time: MonotonicMs) -> impl Iterator<Item = &TimerKey> {
-        self.queue.iter().rev().take_while(move |(at, _)| *at > time).map(|(_, key)| key)
     }
 
     pub(crate) fn next(&self) -> Option<MonotonicMs> {
@@ -94,14 +78,12 @@ impl Timers {
         }
         let (_, key) = self.queue.pop_first()?;
         self.deadlines.swap_remove(&key);
-        self.restored.remove(&key);
         Some(key)
     }
 
     pub(crate) fn clear(&mut self) {
         self.queue.clear();
         self.deadlines.clear();
-        self.restored.clear();
     }
 }
 

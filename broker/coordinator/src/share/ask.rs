@@ -6,7 +6,7 @@ use thalweg_model::metadata::{ClusterImage, ForkNumber};
 use super::shard::{ShareStateShard, UNINITIALIZED, UNINITIALIZED_EPOCH};
 use super::{Effect, ErrorCode, Response, StateKey};
 use crate::share::partition::StateChange;
-use crate::{Now, ReplyTo};
+use crate::{Now, ReplyTo, ResetRule};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -18,6 +18,14 @@ pub enum Ask {
     /// Creates or resets the state. `state_epoch` defaults to the next epoch.
     Initialize {
         state_epoch: Option<i32>,
+        start_offset: i64,
+        leader_epoch: i32,
+    },
+    /// Like `Initialize`, from a service. The reply is a read if the rule keeps the state. Requires cluster level 7.
+    Reset {
+        rule: ResetRule,
+        /// The version of the sender's image. With an earlier one, the shard could misjudge the position's writer.
+        version: u64,
         start_offset: i64,
         leader_epoch: i32,
     },
@@ -55,6 +63,7 @@ impl Ask {
 
 impl ShareStateShard {
     /// The kind of reply depends on the state: a request to begin is a read if the state exists.
+    /// A service's reset needs [`Self::handle_in`].
     pub fn handle(&mut self, key: &StateKey, ask: &Ask, token: ReplyTo<Response>, now: Now) -> Vec<Effect> {
         match ask {
             Ask::AfterFork { fork, ask } if self.following.knows(*fork) => self.handle(key, ask, token, now),
@@ -65,6 +74,7 @@ impl ShareStateShard {
             Ask::Initialize { state_epoch, start_offset, leader_epoch } => {
                 self.initialize(key, *state_epoch, *start_offset, *leader_epoch, token.narrow(), now.date)
             }
+            Ask::Reset { .. } => self.refuse(token.narrow(), ErrorCode::InvalidRequest),
             Ask::Read { leader_epoch } if self.is_led_by_newer(key, *leader_epoch) => {
                 self.refuse_read(token.narrow(), ErrorCode::FencedLeaderEpoch)
             }

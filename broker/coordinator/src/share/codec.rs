@@ -8,8 +8,10 @@ use uuid::Uuid;
 
 use super::StateKey;
 use super::shard::State;
+use crate::Writer;
 use crate::batch::KeyValue;
 use crate::codec::{CodecError, int32, int64, put_string, put_varint, tagged, take, text, varint};
+use crate::position::TAG_WRITER;
 use crate::share::partition::{KeptState, StateBatch, StateChange};
 
 const SNAPSHOT_KEY: i16 = 0;
@@ -67,7 +69,10 @@ fn encode_snapshot(state: &State) -> Bytes {
     to.put_i64(state.created_at.0);
     to.put_i64(state.written_at.0);
     put_batches(&mut to, &state.kept.batches);
-    put_tags(&mut to, Tags { delivery_complete_count: state.kept.delivery_complete_count, fork: state.fork });
+    put_tags(
+        &mut to,
+        Tags { delivery_complete_count: state.kept.delivery_complete_count, fork: state.fork, writer: state.writer },
+    );
     to.freeze()
 }
 
@@ -78,7 +83,14 @@ fn encode_update(update: &Update) -> Bytes {
     to.put_i32(update.leader_epoch);
     to.put_i64(update.change.start_offset);
     put_batches(&mut to, &update.change.batches);
-    put_tags(&mut to, Tags { delivery_complete_count: update.change.delivery_complete_count, fork: ForkNumber::NONE });
+    put_tags(
+        &mut to,
+        Tags {
+            delivery_complete_count: update.change.delivery_complete_count,
+            fork: ForkNumber::NONE,
+            writer: Writer::Unknown,
+        },
+    );
     to.freeze()
 }
 
@@ -98,12 +110,13 @@ fn put_batches(to: &mut BytesMut, batches: &[StateBatch]) {
 struct Tags {
     delivery_complete_count: i32,
     fork: ForkNumber,
+    writer: Writer,
 }
 
 fn put_tags(to: &mut BytesMut, tags: Tags) {
     let has_count = tags.delivery_complete_count != DELIVERY_COMPLETE_UNKNOWN;
     let has_fork = tags.fork != ForkNumber::NONE;
-    put_varint(to, u64::from(has_count) + u64::from(has_fork));
+    put_varint(to, u64::from(has_count) + u64::from(has_fork) + tags.writer.field_count());
 
     if has_count {
         put_varint(to, TAG_DELIVERY_COMPLETE);
@@ -115,6 +128,7 @@ fn put_tags(to: &mut BytesMut, tags: Tags) {
         put_varint(to, 8);
         to.put_u64(tags.fork.0);
     }
+    tags.writer.put(to);
 }
 
 /// The record with this key and value (`None`: a tombstone).
@@ -146,9 +160,9 @@ fn decode_snapshot(from: &mut &[u8]) -> Result<State, CodecError> {
     let created_at = TimestampMs(int64(from, "create timestamp")?);
     let written_at = TimestampMs(int64(from, "write timestamp")?);
     let batches = batches(from)?;
-    let Tags { delivery_complete_count, fork } = tags(from)?;
+    let Tags { delivery_complete_count, fork, writer } = tags(from)?;
     let kept = KeptState { state_epoch, start_offset, delivery_complete_count, batches };
-    Ok(State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at, written_at, fork })
+    Ok(State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at, written_at, fork, writer })
 }
 
 fn decode_update(from: &mut &[u8]) -> Result<Update, CodecError> {
@@ -176,11 +190,13 @@ fn batches(from: &mut &[u8]) -> Result<Vec<StateBatch>, CodecError> {
 }
 
 fn tags(from: &mut &[u8]) -> Result<Tags, CodecError> {
-    let mut tags = Tags { delivery_complete_count: DELIVERY_COMPLETE_UNKNOWN, fork: ForkNumber::NONE };
+    let mut tags =
+        Tags { delivery_complete_count: DELIVERY_COMPLETE_UNKNOWN, fork: ForkNumber::NONE, writer: Writer::Unknown };
     tagged(from, |tag, mut field| {
         match tag {
             TAG_DELIVERY_COMPLETE => tags.delivery_complete_count = int32(&mut field, "delivery complete count")?,
             TAG_FORK => tags.fork = ForkNumber(field.try_get_u64().map_err(|_| CodecError::Cut("fork"))?),
+            TAG_WRITER => tags.writer = Writer::decode(field)?,
             _ => {}
         }
         Ok(())

@@ -132,6 +132,7 @@ impl ShareStateShard {
                 written_at: now.date,
                 fork: forks.last_number(),
                 leader_epoch: state.leader_epoch,
+                writer: state.writer,
             };
             snapshots.push(Record::Snapshot(key.clone(), Some(state)));
         }

@@ -15,6 +15,7 @@ mod codec;
 pub mod dead_letters;
 mod driven;
 mod forks;
+mod links;
 mod load;
 mod merge;
 pub mod partition;

@@ -14,7 +14,7 @@ use super::states::{States, size_of_key};
 use super::upkeep::{Snapshots, Upkeep};
 use super::{AppendToken, Effect, ErrorCode, Response, StateKey, replies};
 use crate::share::partition::{KeptState, StateChange};
-use crate::{Phase, ReplyKind, ReplyTo, append_error, batch};
+use crate::{Phase, ReplyKind, ReplyTo, Writer, append_error, batch};
 
 /// The maximum number of share-partitions per shard.
 const STATES_MAX: usize = 1_000_000;
@@ -69,6 +69,7 @@ pub struct State {
     pub written_at: TimestampMs,
     /// The last fork of the topic partition that the state has followed.
     pub fork: ForkNumber,
+    pub writer: Writer,
 }
 
 /// An append in flight, and the requests that wait for it.
@@ -178,18 +179,40 @@ impl ShareStateShard {
         token: ReplyTo<replies::Written>,
         now: TimestampMs,
     ) -> Vec<Effect> {
+        let state = self.fresh_state(key, state_epoch, start_offset, leader_epoch, now);
+        self.replace(key, state, token, now)
+    }
+
+    /// The state that [`Self::initialize`] stores.
+    pub(super) fn fresh_state(
+        &self,
+        key: &StateKey,
+        state_epoch: Option<i32>,
+        start_offset: i64,
+        leader_epoch: i32,
+        now: TimestampMs,
+    ) -> State {
         let old = self.current.get(key);
         let (next_epoch, snapshot_epoch) =
             old.map_or((0, 0), |old| (old.kept.state_epoch.saturating_add(1), old.snapshot_epoch.saturating_add(1)));
         let state_epoch = state_epoch.unwrap_or(next_epoch);
-        let result = match self.check_serving() {
-            Ok(()) if old.is_none() => self.check_room(key),
-            other => other,
-        };
         let delivery_complete_count = if start_offset == UNINITIALIZED { -1 } else { 0 };
         let kept = KeptState { state_epoch, start_offset, delivery_complete_count, batches: Vec::new() };
         let fork = self.following.last_fork_of(key);
-        let state = State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at: now, written_at: now, fork };
+        State { kept, snapshot_epoch, leader_epoch, created_at: now, written_at: now, fork, ..State::default() }
+    }
+
+    pub(super) fn replace(
+        &mut self,
+        key: &StateKey,
+        state: State,
+        token: ReplyTo<replies::Written>,
+        now: TimestampMs,
+    ) -> Vec<Effect> {
+        let result = match self.check_serving() {
+            Ok(()) if !self.current.contains_key(key) => self.check_room(key),
+            other => other,
+        };
         match result {
             Ok(()) => self.append(vec![Record::Snapshot(key.clone(), Some(state))], Some(token), now),
             Err(error) => self.reply(token, Err(error)),
@@ -281,6 +304,7 @@ impl ShareStateShard {
             created_at: now,
             written_at: now,
             fork: state.fork,
+            writer: state.writer,
         };
         Ok(Record::Snapshot(key.clone(), Some(snapshot)))
     }

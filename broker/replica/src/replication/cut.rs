@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
+use thalweg_coordinator::share::{self, ShareStateShard};
 use thalweg_coordinator::transaction::{STATE_TOPIC, TopicPartition, TransactionShard};
 use thalweg_coordinator::{Now, partition_for};
 use thalweg_messages::link::{Bounds, CommitQuery, CutStep, End, Quorum, Stage, Survey};
@@ -37,6 +38,7 @@ const CACHED_COMMIT_TIME_MAX: Duration = Duration::from_millis(300);
 pub trait CutHost: ReplicaHost + ShardHost<TransactionShard> + ShardHost<GroupShard> {
     fn transactions(&self, group: GroupId) -> Option<Rc<Hosted<TransactionShard>>>;
     fn groups(&self, group: GroupId) -> impl Future<Output = Option<Rc<Hosted<GroupShard>>>>;
+    fn shares(&self, group: GroupId) -> impl Future<Output = Option<Rc<Hosted<ShareStateShard>>>>;
 }
 
 pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
@@ -96,7 +98,10 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
         CutStep::Commits { topics, from } => history::report_commits(host, topics, from, &mut survey).await,
         CutStep::Staged { from } => history::report_staged(host, from, &mut survey).await,
         CutStep::Checksums { before } => history::report_checksums(host, before, &mut survey).await,
-        CutStep::EndSessions { topics } => end_sessions(host, &image, topics, &mut survey).await,
+        CutStep::EndSessions { topics: _ } => {
+            here(OFFSETS_TOPIC).into_iter().for_each(|group| report(host, group, true, &mut survey));
+        }
+        CutStep::Moved { topics } => report_moved(host, &image, topics, &mut survey).await,
         CutStep::Producers { groups } => history::report_producers(host, groups, &mut survey),
         CutStep::OpenAt { ends } => history::report_open(host, ends, &mut survey).await,
     }
@@ -147,15 +152,19 @@ async fn hold(host: &impl CutHost, image: &ClusterImage, id: u64, query: Option<
     }
 }
 
-async fn end_sessions(host: &impl CutHost, image: &ClusterImage, topics: &[String], survey: &mut Survey) {
+async fn report_moved(host: &impl CutHost, image: &ClusterImage, topics: &[String], survey: &mut Survey) {
+    let is_topic = |name: &str| topics.binary_search_by(|topic| topic.as_str().cmp(name)).is_ok();
     for group in replicas_of(host, image, OFFSETS_TOPIC) {
         let hosted = if host.replicas().serves(group) { host.groups(group).await } else { None };
-        let hosted = hosted.filter(|hosted| hosted.shard.borrow().is_serving());
-        if let Some(hosted) = &hosted {
-            let effects = hosted.shard.borrow_mut().call_roll(topics, coordinator_time(host));
-            drive::act_on(host, hosted, effects);
-        }
-        report(host, group, hosted.is_some(), survey);
+        let moved = hosted.and_then(|hosted| hosted.shard.borrow().moved_positions(is_topic));
+        report(host, group, moved.is_some(), survey);
+        survey.moved.extend(moved.into_iter().flatten());
+    }
+    for group in replicas_of(host, image, share::STATE_TOPIC) {
+        let hosted = if host.replicas().serves(group) { host.shares(group).await } else { None };
+        let moved = hosted.and_then(|hosted| hosted.shard.borrow().moved_positions(image, is_topic));
+        report(host, group, moved.is_some(), survey);
+        survey.moved.extend(moved.into_iter().flatten());
     }
 }
 

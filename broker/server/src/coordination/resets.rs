@@ -73,11 +73,17 @@ async fn set_start_offsets(core: &Core, reset: &GroupReset) -> Result<(), ErrorC
             let info = image.topic_by_id(topic.id).and_then(|found| found.partition(PartitionIndex(*partition)));
             let leader_epoch = info.map_or(0, |info| core.peers.leader_of(info).epoch.0);
             let key = StateKey { group: group.clone(), topic: topic.id, partition: *partition };
-            asks.push((key, Ask::Initialize { state_epoch: None, start_offset: start.offset, leader_epoch }));
+            asks.push((
+                key,
+                Ask::Reset { rule: reset.rule, version: image.version, start_offset: start.offset, leader_epoch },
+            ));
         }
     }
 
     let results = join_bounded(asks.iter().map(async |(key, ask)| core.share_state(key, ask.clone()).await)).await;
-    core.reload_share_group(&group, None).await;
+    // A reload releases the records that members hold, so it must not follow a link's write that has changed nothing.
+    if results.is_empty() || results.iter().any(|result| !matches!(result, Ok(Some(_)))) {
+        core.reload_share_group(&group, None).await;
+    }
     results.into_iter().try_for_each(|result| result.map(drop))
 }

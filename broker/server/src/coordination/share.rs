@@ -196,7 +196,10 @@ impl Core {
         let (_, group) = found.ok_or(ErrorCode::CoordinatorNotAvailable)?;
         let key = key.clone();
         let asked = self.on(self.owner(group), move |core: Self| {
-            core.ask_shard(group, move |shard: &mut ShareStateShard, token, now| shard.handle(&key, &ask, token, now))
+            let image = core.image();
+            core.ask_shard(group, move |shard: &mut ShareStateShard, token, now| {
+                shard.handle_in(&image, &key, &ask, token, now)
+            })
         });
         match asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))? {
             Response::Read(result) => Ok(result?.map(|state| state.kept)),

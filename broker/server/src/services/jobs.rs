@@ -6,6 +6,7 @@ use std::rc::Rc;
 use thalweg_cluster::balance::Placer;
 use thalweg_cluster::controller::{ControllerError, GROUP, propose};
 use thalweg_coordinator::group::GroupShard;
+use thalweg_coordinator::share::ShareStateShard;
 use thalweg_coordinator::transaction::TransactionShard;
 use thalweg_messages::link::{CutStep, Survey};
 use thalweg_model::metadata::Command;
@@ -118,6 +119,10 @@ impl CutHost for Core {
 
     async fn groups(&self, group: GroupId) -> Option<Rc<Hosted<GroupShard>>> {
         // A cut judges its leaders by the terms that all replicas report.
+        self.loaded_shard(group).await.ok()
+    }
+
+    async fn shares(&self, group: GroupId) -> Option<Rc<Hosted<ShareStateShard>>> {
         self.loaded_shard(group).await.ok()
     }
 }

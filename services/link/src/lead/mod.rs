@@ -47,7 +47,6 @@ use crate::{Site, SourceCluster as _};
 
 /// The state that a leader's tasks share.
 struct Lead<S: Site> {
-    began: Instant,
     run: Rc<Running<S>>,
     /// Its connections carry no records.
     control: S::Source,
@@ -84,7 +83,6 @@ impl<S: Site> Deref for Lead<S> {
 pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
     let lead = &Lead {
         control: run.site.source(&run.link),
-        began: run.site.now(),
         pace: RefCell::new(Pace::new(run.link.spec.bandwidth, run.site.now())),
         standby: Mutex::default(),
         commits: Commits::new(run.link.has_cuts),

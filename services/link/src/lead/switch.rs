@@ -91,7 +91,7 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
         Action::AbortTransactions { topics, given_up } => {
             Event::Aborted(run.site.abort_transactions(&topics, &given_up).await?)
         }
-        Action::LowerPositions(ends, silence) => Event::Lowered(positions::lower(lead, view, &ends, silence).await?),
+        Action::LowerPositions(ends) => Event::Lowered(positions::lower(&run.site, &view.image, &ends).await?),
         Action::Inspect { is_fenced } => {
             let skipped = run.notes.borrow().skipped.clone();
             Event::Inspected(inspect(control, view, &view.in_stage(Stage::Draining), &skipped, is_fenced).await?)

@@ -56,22 +56,14 @@ pub(crate) enum Action {
     CarryRest,
     /// See [`crate::Site::abort_transactions`]. `Aborted`.
     AbortTransactions { topics: Vec<String>, given_up: Vec<i32> },
-    /// Move every group's position back that lies beyond these ends. `Lowered`.
-    LowerPositions(Ends, Silence),
+    /// Below cluster level 7, move every group's position back that lies beyond these ends. `Lowered`.
+    LowerPositions(Ends),
     /// Look at the source's topics of the draining mirrors. `Inspected`.
     Inspect { is_fenced: bool },
     /// `Done`.
     Fence(FenceOrder),
     /// Lift the link's fences of the mirrors that follow by then. `Done`.
     LiftFences,
-}
-
-/// The effect of a group coordinator without a leader.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Silence {
-    Fails,
-    /// Its groups are moved when it returns.
-    IsRemembered,
 }
 
 /// The result of the last [`Action`].
@@ -84,7 +76,7 @@ pub(crate) enum Event {
     Aborted(Vec<i32>),
     /// With the first group or rule that a repetition may still copy.
     Carried(Option<String>),
-    /// With a share group for each topic in which it may have read removed records, and still has members.
+    /// With a group for each topic in which it may have read removed records, and still has members.
     Lowered(BTreeMap<String, String>),
     Inspected(Inspection),
 }
@@ -169,7 +161,10 @@ impl Life {
                 return None;
             }
             (Step::ChooseCut, Event::Cut(cut)) => Some(cut_abandoned(view, cut.as_deref())),
-            (Step::LowerCut, Event::Lowered(_)) => Some(promote_cut(view)),
+            (Step::LowerCut, Event::Lowered(readers)) => match readers.first_key_value() {
+                Some((topic, group)) => self.wait(phase, waiting_for_reader(group, topic)),
+                None => Some(promote_cut(view)),
+            },
             (Step::LowerCut, Event::Failed(_)) if self.has_waited(phase, view.now) => Some(promote_cut(view)),
             (Step::AbortReturning, Event::Aborted(silent)) => self.follow_aborted(view, &silent),
             (Step::LowerReturning, Event::Lowered(readers)) => self.follow_returned(view, &readers),
@@ -303,21 +298,18 @@ impl Life {
     fn follow_aborted(&mut self, view: &View, silent: &[i32]) -> Next {
         let since = |index: &i32| self.silent_since.get(index).copied().unwrap_or(view.now);
         self.silent_since = silent.iter().map(|index| (*index, since(index))).collect();
-        let silence = if self.has_waited(Phase::Returning, view.now) { Silence::IsRemembered } else { Silence::Fails };
 
         let given_up = self.given_up(view.now);
         match silent.iter().find(|index| !given_up.contains(index)) {
             Some(index) => self.wait(Phase::Returning, format!("for the leader of {OFFSETS_TOPIC}-{index}")),
-            None => Some(lower_returning(view, silence)),
+            None => Some(lower_returning(view)),
         }
     }
 
-    /// The members of a share group would skip the records that take the removed ones' offsets.
+    /// The members of a group would skip the records that take the removed ones' offsets.
     fn follow_returned(&mut self, view: &View, readers: &BTreeMap<String, String>) -> Next {
         if let Some((topic, group)) = readers.first_key_value() {
-            let reason =
-                format!("for share group `{group:.100}`, which may have read removed records of `{topic}`; stop it");
-            self.waits.insert(Phase::Returning, reason);
+            self.waits.insert(Phase::Returning, waiting_for_reader(group, topic));
         }
 
         let mut free = finished(view, Stage::Returning);
@@ -346,6 +338,13 @@ impl Life {
             }
         }
     }
+}
+
+/// A cluster can fence the members only from level 7 on.
+fn waiting_for_reader(group: &str, topic: &str) -> String {
+    format!(
+        "for group `{group:.100}`, which may have read removed records of `{topic}`; stop it, or finish the upgrade"
+    )
 }
 
 fn advance(view: &View, topics: Vec<(Uuid, Vec<End>)>, from: Stage, to: Stage) -> LinkChange {
@@ -414,7 +413,7 @@ fn lower_cut(view: &View) -> Next {
 
     let offsets = |seen: &Seen<'_>| reported_ends(seen).iter().map(|end| end.offset).collect();
     let ends = rewound.iter().map(|seen| (seen.status.name.clone(), offsets(seen)));
-    Some((Step::LowerCut, Action::LowerPositions(ends.collect(), Silence::Fails)))
+    Some((Step::LowerCut, Action::LowerPositions(ends.collect())))
 }
 
 fn promote_cut(view: &View) -> (Step, Action) {
@@ -425,11 +424,11 @@ fn promote_cut(view: &View) -> (Step, Action) {
 }
 
 /// The positions go to the fork, also where a partition is copied again from its start.
-fn lower_returning(view: &View, silence: Silence) -> (Step, Action) {
+fn lower_returning(view: &View) -> (Step, Action) {
     let forks = |seen: &Seen<'_>| seen.mirror.partitions.iter().map(|partition| partition.end.offset).collect();
     let returned = finished(view, Stage::Returning);
     let ends = returned.iter().map(|seen| (seen.status.name.clone(), forks(seen)));
-    (Step::LowerReturning, Action::LowerPositions(ends.collect(), silence))
+    (Step::LowerReturning, Action::LowerPositions(ends.collect()))
 }
 
 fn promote_sealed(view: &View) -> (Step, Action) {

@@ -235,10 +235,7 @@ fn a_failover_goes_on_without_a_topic_that_has_no_leader() {
 
     let mut life = Life::default();
     let actions: Vec<_> = (0..3).flat_map(|_| standby.round(&mut life, &mut world)).collect();
-    assert_eq!(
-        actions,
-        [Action::ChooseCut, Action::LowerPositions([("a".to_owned(), vec![5])].into(), Silence::Fails)]
-    );
+    assert_eq!(actions, [Action::ChooseCut, Action::LowerPositions([("a".to_owned(), vec![5])].into())]);
     assert_eq!([standby.stage("a"), standby.stage("b")], [Stage::Promoted, Stage::Cutting]);
     let [(_, wait), ..] = life.notes(standby.now);
     assert_eq!(wait.as_deref(), Some("for b-0: it has no leader"));

@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_messages::link::{
-    Cut, CutKind, LeftBehind, LinkState, MirrorCut, Stage, Switch, SwitchPlan, SwitchedTopic,
-};
-use thalweg_messages::loss::{Loss, LossKind};
+use thalweg_messages::link::{Cut, LeftBehind, LinkState, MirrorCut, Stage, Switch, SwitchPlan, SwitchedTopic};
+use thalweg_messages::loss::LossKind;
 use thalweg_model::metadata::{Link, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_service::cut::{Cover, Covers};
 
-use super::losses::groups::{self, Rewinds};
 use super::losses::retention::{self, Described};
 use super::losses::transactions::{self, OpenTransactions};
 use super::losses::{Findings, cuts};
@@ -20,6 +17,7 @@ use super::old_site::Fencing;
 use super::preview::Preview;
 use super::{Move, Refusal, Switching};
 use crate::lead::plan::SCHEMAS_TOPIC;
+use crate::lead::positions::Read;
 use crate::life::KEEP_ALL;
 use crate::limits::{SUPERVISION_INTERVAL, SWITCH_PATIENCE};
 use crate::status::{Seen, View, age_ms};
@@ -83,7 +81,6 @@ pub(super) async fn fail_over(
 
     let mut plan = SwitchPlan { left_behind: left_behind(view, cut), ..SwitchPlan::default() };
     let mut findings = Findings::default();
-    let mut covered = Vec::new();
     let mut too_old = None;
     let mut preview = Preview::new(site);
     let mut open = OpenTransactions::new();
@@ -110,13 +107,13 @@ pub(super) async fn fail_over(
                 findings.others.extend(cuts::of_age(seen, topic.cut.as_ref(), silent_ms));
             }
             findings.others.extend(retention::of_mirror(site, seen, &Described::new()).await);
-            covered.extend(cover.map(|cover| (*seen, cover)));
         }
         plan.topics.push(topic);
     }
     plan.notes.extend(transactions::notes(site, view, &open).await);
 
-    findings.others.extend(skipping_groups(site, &covered).await);
+    let moved = switching.moved_groups(site).await;
+    plan.notes.extend(moved.conflicts(cut.map(Read::of_cut).as_ref()));
     if let Some((selection, cut)) = selection.as_ref().zip(cut)
         && selected.iter().any(is_unswitched)
     {
@@ -158,31 +155,6 @@ fn left_behind(view: &View, cut: Option<&Cut>) -> BTreeMap<String, LeftBehind> {
         }
     }
     topics
-}
-
-/// The groups with members here that have read records which the failover removes.
-async fn skipping_groups(site: &impl Site, covered: &[(Seen<'_>, Cover<'_>)]) -> Vec<Loss> {
-    let mut rewinds = Rewinds::new();
-    for (seen, cover) in covered.iter().filter(|(_, cover)| cover.kind == CutKind::Exact) {
-        for (index, status) in seen.status.partitions.iter().enumerate() {
-            let cut_end = cover.bounds(index).end.offset;
-            if status.end.is_some_and(|end| end.offset > cut_end) {
-                rewinds.entry(seen.status.name.clone()).or_default().insert(status.partition, cut_end);
-            }
-        }
-    }
-    let overruns = groups::overruns(site, &rewinds).await;
-
-    // A partition without a commit after the cut keeps all its records.
-    let mut preview = Preview::new(site);
-    let mut losses = Vec::new();
-    for (seen, cover) in covered {
-        let of_topic: Vec<_> = overruns.iter().filter(|overrun| overrun.topic == seen.status.name).collect();
-        if !of_topic.is_empty() && preview.of(seen, Some(*cover)).await.1 != Some(0) {
-            losses.extend(of_topic.into_iter().map(groups::Overrun::loss));
-        }
-    }
-    losses
 }
 
 /// The link's leader knows a later date than the stored one, if nothing else has changed.

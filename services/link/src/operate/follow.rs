@@ -13,13 +13,13 @@ use thalweg_model::selection::Selection;
 
 use super::announce::announce;
 use super::define::{forget, probe};
-use super::losses::groups::{self, Rewinds};
 use super::losses::{Findings, of_topic};
 use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
 use crate::lead::entries;
 use crate::lead::missing::{Listing, Missing};
 use crate::lead::plan::{self, Skip};
+use crate::lead::positions::Moved;
 use crate::{Error, Record, Result, Site, remote};
 
 pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
@@ -78,7 +78,10 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let writable: Vec<_> = writable.filter(|topic| topic.active_mirror().is_none() && topic.fence.is_none()).collect();
     plan.notes.extend(writable.iter().map(|topic| format!("`{}` stops taking writes here.", topic.name)));
 
-    let findings = find_losses(site, &image, &plan, losses).await;
+    let moved = Moved::find(site, &before, &|topic| names.iter().any(|name| name == topic)).await;
+    plan.notes.extend(moved.handed_back());
+
+    let findings = find_losses(&image, &plan, losses);
     plan.losses = findings.all();
     if request.is_dry {
         return Ok(plan);
@@ -128,12 +131,9 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
 }
 
 /// Adds the losses of the plan's rewinds to the `known` ones.
-async fn find_losses(site: &impl Site, image: &ClusterImage, plan: &Plan, known: Losses) -> Findings {
+fn find_losses(image: &ClusterImage, plan: &Plan, known: Losses) -> Findings {
     let mut findings = Findings { others: known, ..Findings::default() };
-    let mut rewinds = Rewinds::new();
     for planned in plan.topics.iter().filter(|planned| !planned.beyond.is_empty()) {
-        rewinds.insert(planned.name.clone(), planned.beyond.iter().map(|(index, fork, _)| (*index, *fork)).collect());
-
         // To remove a mirror's records that its source has lost is the command's purpose.
         if image.topic(&planned.name).is_some_and(|topic| topic.active_mirror().is_none()) {
             let offsets = planned.beyond.iter().map(|(_, fork, end)| end.abs_diff(*fork)).sum();
@@ -141,8 +141,6 @@ async fn find_losses(site: &impl Site, image: &ClusterImage, plan: &Plan, known:
             findings.forcible.push(of_topic(LossKind::RemovedRecords, &planned.name, detail).of_records(offsets));
         }
     }
-
-    findings.others.extend(groups::overruns(site, &rewinds).await.iter().map(groups::Overrun::loss));
     findings
 }
 

@@ -17,10 +17,10 @@ mod returning;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::future::{FutureExt as _, LocalBoxFuture, join_all};
+use futures::future::{FutureExt as _, LocalBoxFuture, join, join_all};
 use thalweg_messages::link::{
-    Cut, End, LinkReply, LinkRequest, LinkState, MetadataVersion, Problem, RemoteRequest, Stage, Switch, SwitchKind,
-    SwitchPlan,
+    Cut, End, LinkReply, LinkRequest, LinkState, LinkStatus, MetadataVersion, MovedPosition, Problem, RemoteRequest,
+    Stage, Switch, SwitchKind, SwitchPlan,
 };
 use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, Topic};
 use thalweg_model::selection::Selection;
@@ -29,6 +29,7 @@ pub(crate) use self::define::{check_free, put};
 use self::losses::Findings;
 use self::refusal::Refusal;
 use crate::lead::entries;
+use crate::lead::positions::{self, Moved};
 use crate::level::TooOld;
 use crate::status::{Seen, View};
 use crate::{Error, Result, Site, serve};
@@ -77,7 +78,7 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
             let image = site.image();
             let named = name.map(|name| find(&image, &name)).transpose()?;
             let links = named.map_or_else(|| image.links.values().cloned().collect(), |link| vec![link]);
-            LinkReply::Status(join_all(links.iter().map(async |link| View::observe(site, link).await.status)).await)
+            LinkReply::Status(join_all(links.iter().map(|link| status(site, link))).await)
         }
         LinkRequest::Create { spec, login, is_dry } => {
             LinkReply::Plan(define::create(site, spec, &login, is_dry).await?)
@@ -87,6 +88,9 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
             LinkReply::Topics(define::delete(site, &name, with_mirrors).await?)
         }
         LinkRequest::Resume { name, topics } => LinkReply::Topics(define::resume(site, &name, &topics).await?),
+        LinkRequest::HandBack { name, groups, topics } => {
+            LinkReply::Positions(hand_back(site, &name, &groups, &topics).await?)
+        }
 
         LinkRequest::Switch(request) => LinkReply::Switch(switch(site, &request).await?),
         LinkRequest::Cancel { name } => LinkReply::Topics(promotion::cancel(site, &name).await?),
@@ -101,6 +105,24 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
         }
         LinkRequest::Drill { .. } | LinkRequest::Node(_) | LinkRequest::Remote(_) => LinkReply::Unsupported,
     })
+}
+
+async fn status(site: &impl Site, link: &Arc<Link>) -> LinkStatus {
+    let (View { mut status, .. }, moved) = join(View::observe(site, link), Moved::find(site, link, &|_| true)).await;
+    moved.add_to(&mut status);
+    status
+}
+
+async fn hand_back(site: &impl Site, name: &str, groups: &str, topics: &str) -> Result<Vec<MovedPosition>> {
+    let groups = Selection::parse(groups)?;
+    let topics = Selection::parse(topics)?;
+    let link = find(&site.image(), name)?;
+    if !link.spec.prefix.is_empty() {
+        let reason =
+            format!("link `{name}` has a prefix, so a group's progress at either site counts; reset it instead");
+        return Err(Error::Invalid(reason));
+    }
+    positions::hand_back(site, &View::observe(site, &link).await, &groups, &topics).await
 }
 
 async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkReply> {
@@ -194,6 +216,11 @@ struct Switching<'a> {
 }
 
 impl Switching<'_> {
+    async fn moved_groups(&self, site: &impl Site) -> Moved {
+        let is_selected = |topic: &str| self.selection.as_ref().is_none_or(|selection| selection.has(topic));
+        Moved::find(site, &self.view.link, &is_selected).await
+    }
+
     /// A dry run reports the refusal in its plan. Returns whether the switch takes place.
     fn decide(&self, plan: &mut SwitchPlan, findings: &Findings, refusal: Option<Refusal>) -> Result<bool> {
         plan.losses = findings.all();

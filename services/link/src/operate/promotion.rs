@@ -50,6 +50,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
         findings.others.extend(groups::unreadable(&source, link, &names).await);
         findings.others.extend(transactions::lasting(site, &source, view, &moving, &inspection).await?);
         findings.others.extend(rules::unenforced(site, &source, link).await);
+        plan.notes.extend(switching.moved_groups(site).await.conflicts_with(&source, link).await);
     }
 
     // The link's last look for topics may be a moment old.

@@ -31,7 +31,6 @@ use crate::{
 const RESOURCES_PER_REQUEST_MAX: usize = 500;
 /// `ConfigSource.DYNAMIC_TOPIC_CONFIG` and `DYNAMIC_GROUP_CONFIG`.
 const OWN_SOURCES: [i8; 2] = [1, 8];
-const STATES_WITHOUT_MEMBERS: [&str; 2] = ["Empty", "Dead"];
 /// Version 0 lists only subscriptions to clients' metrics.
 const LIST_RESOURCES_VERSION: i16 = 1;
 /// The start of a refusal for a request that the release does not know. The second is that of 0.1.0.
@@ -57,10 +56,6 @@ fn is_unsupported(code: ErrorCode, message: &str) -> bool {
 
 fn add_group(all: &mut Groups, listed: groups::Listed) {
     let kind = if listed.is_share() { GroupKind::Share } else { GroupKind::Consumer };
-    let has_members = listed.state.as_deref().is_some_and(|state| !STATES_WITHOUT_MEMBERS.contains(&state));
-    if has_members && kind == GroupKind::Consumer {
-        all.with_members.insert(listed.group.clone());
-    }
     all.listed.push((kind, listed.group));
 }
 

@@ -7,6 +7,7 @@ mod commits;
 mod contents;
 mod cuts;
 mod entries;
+mod groups;
 mod mishaps;
 mod operator;
 mod planted;
@@ -66,7 +67,7 @@ pub(super) fn is_linked(topic: &Topic) -> bool {
 /// Whether the usual workloads and the operator may use the topic.
 pub(super) fn is_unlinked(topic: &Topic) -> bool {
     let is_reserved = topic.name.starts_with(operator::SIDE) || topic.name.ends_with(SET_ASIDE_SUFFIX);
-    !topic.internal && !is_linked(topic) && topic.origin.is_none() && !is_reserved
+    !topic.internal && !is_linked(topic) && topic.origin.is_none() && topic.mirror.is_none() && !is_reserved
 }
 
 fn creation(source: usize, topics: &str) -> LinkRequest {

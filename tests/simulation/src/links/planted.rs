@@ -2,6 +2,7 @@
 
 use thalweg_messages::link::{History, LinkReply, LinkRequest, RemoteRequest, Switch, SwitchKind};
 use thalweg_messages::loss::LossKind;
+use thalweg_service::cluster::ResetRule;
 
 use super::operator::{Opening, SIDE};
 
@@ -38,6 +39,12 @@ pub(crate) enum LinkFault {
     GroupsStayAhead,
     /// A link's leader does not learn which rules the earlier ones have copied.
     ForgottenRules,
+    /// A coordinator takes a link's positions even for a group that has committed at its site.
+    IgnoredMoves,
+    /// An operator cannot hand a position back.
+    NoHandBack,
+    /// A coordinator cannot tell a link's positions from its clients', so it lowers none.
+    OnlyRaising,
     /// A failover's fence does not reach the old site.
     UnfencedOldSite,
     /// A rehearsal is taken for a failover.
@@ -52,7 +59,13 @@ impl LinkFault {
     /// The situation in which the bug shows under an operator.
     pub(super) const fn opening(self) -> Option<Opening> {
         Some(match self {
-            Self::None | Self::NoCommits | Self::NextEpochs | Self::SkippedOffsets => return None,
+            Self::None
+            | Self::NoCommits
+            | Self::NextEpochs
+            | Self::SkippedOffsets
+            | Self::IgnoredMoves
+            | Self::NoHandBack
+            | Self::OnlyRaising => return None,
             Self::NoCut | Self::NoTies | Self::TiedCoordinators | Self::UntiedGroups => Opening::Trouble,
             Self::NoTiesInChain | Self::UntiedChain => Opening::TroubleInChain,
             Self::NoFence => Opening::PlannedSwitch,
@@ -65,6 +78,15 @@ impl LinkFault {
             Self::ForgottenRules => Opening::Revocation,
             Self::NoAnnouncement => Opening::Crossing,
         })
+    }
+
+    pub(super) const fn alter_rule(self, rule: ResetRule) -> ResetRule {
+        match (self, rule) {
+            (Self::IgnoredMoves, ResetRule::Following | ResetRule::Yielding) => ResetRule::Fencing,
+            (Self::NoHandBack, ResetRule::Fencing) => ResetRule::Following,
+            (Self::OnlyRaising, ResetRule::Yielding | ResetRule::Renewing) => ResetRule::Raising,
+            _ => rule,
+        }
     }
 
     pub(super) fn hides(self, topic: &str) -> bool {

@@ -14,7 +14,7 @@ use super::restores::Backup;
 use super::sites::{Sites, seed_of};
 use super::store::StoreBug;
 use super::wire::Periods;
-use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST, operator};
+use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST, groups, operator};
 use crate::draw::{Draw, Feature, Features};
 use crate::model::Verdict;
 use crate::run::{HOSTS, Run, current_history};
@@ -52,6 +52,10 @@ pub(crate) enum Twist {
     ForkedMirror,
     /// With a link, three clusters run under an operator who gives any command at any time.
     Operator,
+    /// Groups move to the mirrors. Only the tests of `groups` choose this twist and the next.
+    MovedGroups,
+    /// Both sites have a link with a prefix.
+    ActiveActive,
 }
 
 impl Plot {
@@ -88,6 +92,8 @@ pub(crate) fn run(draw: &Draw, seen: &mut Seen) -> Verdict {
     let verdict = match draw.plot.mishap {
         Some(mishap) => mishap.play(&mut sites, draw),
         None if draw.plot.has_operator(draw.features) => operator::play(&mut sites),
+        None if draw.plot.twist == Twist::MovedGroups => groups::move_to_standby(&mut sites),
+        None if draw.plot.twist == Twist::ActiveActive => groups::active_active(&mut sites),
         None => sites.play(draw),
     };
 

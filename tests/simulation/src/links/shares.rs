@@ -24,7 +24,7 @@ pub(super) async fn offsets(asker: &SimSite, site: usize, group: &str) -> Result
     asker.call(site, |run| leader_of(run, STATE_TOPIC), work).await
 }
 
-fn offsets_on(core: &SimCore, group: &str) -> Option<TopicOffsets> {
+pub(super) fn offsets_on(core: &SimCore, group: &str) -> Option<TopicOffsets> {
     let hosted = core.shards.shares.get(core.internal(STATE_TOPIC)?)?;
     let shard = hosted.shard.borrow();
     shard.check_serving().ok()?;
@@ -39,8 +39,12 @@ fn offsets_on(core: &SimCore, group: &str) -> Option<TopicOffsets> {
     Some(offsets)
 }
 
-pub(super) async fn set_offsets(site: &SimSite, group: &str, offsets: &TopicOffsets) -> Result<()> {
-    reset(site, &GroupReset::new(&site.image(), group, true, offsets)).await
+/// Sets the first partition's start offset, as AlterShareGroupOffsets does.
+pub(super) async fn alter(site: &SimSite, group: &str, topic: &str, start_offset: i64) -> Result<()> {
+    let topic = site.image().topic(topic).ok_or_else(unanswered)?.id;
+    let key = StateKey { group: StrBytes::from_string(group.to_owned()), topic, partition: 0 };
+    let ask = Ask::Initialize { state_epoch: None, start_offset, leader_epoch: 0 };
+    site.call(site.site, |run| leader_of(run, STATE_TOPIC), move |core, _| send(core, key, ask)).await
 }
 
 pub(super) async fn reset(site: &SimSite, reset: &GroupReset) -> Result<()> {
@@ -52,18 +56,20 @@ pub(super) async fn reset(site: &SimSite, reset: &GroupReset) -> Result<()> {
         }
         for (partition, start) in starts {
             let key = StateKey { group: StrBytes::from_string(group.to_owned()), topic, partition: *partition };
-            let start_offset = start.offset;
-            let work = move |core, _| initialize(core, key, start_offset);
+            let version = site.image().version;
+            let ask = Ask::Reset { rule: reset.rule, version, start_offset: start.offset, leader_epoch: 0 };
+            let work = move |core, _| send(core, key, ask);
             site.call(site.site, |run| leader_of(run, STATE_TOPIC), work).await?;
         }
     }
     Ok(())
 }
 
-async fn initialize(core: SimCore, key: StateKey, start_offset: i64) -> Result<()> {
-    let ask = Ask::Initialize { state_epoch: None, start_offset, leader_epoch: 0 };
+async fn send(core: SimCore, key: StateKey, ask: Ask) -> Result<()> {
+    let image = core.metadata();
     let group = core.internal(STATE_TOPIC).ok_or_else(unanswered)?;
-    let asked = core.ask(&core.shards.shares, group, move |shard, token, now| shard.handle(&key, &ask, token, now));
+    let asked =
+        core.ask(&core.shards.shares, group, move |shard, token, now| shard.handle_in(&image, &key, &ask, token, now));
     match asked.ok_or_else(unanswered)?.await {
         Ok(Response::Written(Ok(())) | Response::Read(Ok(_))) => Ok(()),
         _ => Err(unanswered()),

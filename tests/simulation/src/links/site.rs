@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::future::join_all;
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
+use thalweg_coordinator::share::ShareStateShard;
 use thalweg_coordinator::transaction::{STATE_TOPIC, State, TransactionShard};
 use thalweg_link::{Edit, Error, Node, Record, Result, Share, Site, Subject, join_progress};
 use thalweg_messages::link::{Cut, CutStep, GroupOffsets, LinkSpec, LinkState, Login, Progress, Survey};
@@ -68,6 +69,10 @@ impl CutHost for SimCore {
 
     async fn groups(&self, group: GroupId) -> Option<Rc<Hosted<GroupShard>>> {
         self.shards.groups.get(group)
+    }
+
+    async fn shares(&self, group: GroupId) -> Option<Rc<Hosted<ShareStateShard>>> {
+        self.shards.shares.get(group)
     }
 }
 
@@ -268,11 +273,8 @@ impl Cluster for SimSite {
         shares::offsets(self, self.site, group).await
     }
 
-    async fn set_share_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<()> {
-        shares::set_offsets(self, group, offsets).await
-    }
-
     async fn reset_group(&self, reset: GroupReset) -> Result<()> {
+        let reset = GroupReset { rule: self.wire.fault.alter_rule(reset.rule), ..reset };
         if reset.is_share {
             return shares::reset(self, &reset).await;
         }
@@ -285,8 +287,11 @@ impl Cluster for SimSite {
         let work = move |core: SimCore, _| async move {
             let image = core.metadata();
             let group = core.internal(OFFSETS_TOPIC).filter(|_| image.version >= version).ok_or_else(unanswered)?;
+            let ignores_forks = core.shards.ignores_forks.get();
             let asked = core.ask(&core.shards.groups, group, move |shard, token, now| {
-                shard.set_image(image);
+                if !ignores_forks {
+                    shard.set_image(image);
+                }
                 shard.reset(&reset, token, now)
             });
             asked.ok_or_else(unanswered)?.await.ok().and_then(Result::ok).ok_or_else(unanswered)
@@ -296,17 +301,6 @@ impl Cluster for SimSite {
 
     async fn is_empty(&self, _: &str) -> Result<bool> {
         unreachable!("no site has schemas");
-    }
-
-    async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
-        // The other groups are in use at both sites.
-        if !group.starts_with("linked-") && group != READER {
-            return Ok(false);
-        }
-        if group != READER || self.wire.fault != LinkFault::GroupsStayAhead {
-            self.store_offsets(group, offsets).await?;
-        }
-        Ok(true)
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod define;
 mod drill;
+mod hand_back;
 mod outcome;
 mod status;
 mod switch;
@@ -39,6 +40,8 @@ pub(crate) enum Command {
     Failback(define::Failback),
     /// Make topics of this cluster mirrors again, from the prefix that they have in common with a source
     Follow(define::Follow),
+    /// Give groups that have committed in this cluster's mirrors the source's positions again
+    HandBack(hand_back::Arguments),
     /// Measure the recovery time on a topic of its own, and the recovery point there and on the link
     Drill(Named),
     /// Go on with partitions whose records the source has deleted before they were copied
@@ -97,6 +100,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Failover(arguments) => switch::fail_over(global, arguments),
         Command::Failback(arguments) => define::fail_back(global, arguments),
         Command::Follow(arguments) => define::follow(global, arguments),
+        Command::HandBack(arguments) => hand_back::run(global, arguments),
         Command::Drill(Named { name }) => drill::run(global, name),
         Command::Resume(Selected { name, topics }) => {
             let request = LinkRequest::Resume { name: name.clone(), topics: topics.topics.clone() };

@@ -16,6 +16,7 @@ use crate::repeat::Repeat;
 
 /// Of one link.
 const PROBLEMS_MAX: usize = 20;
+const MOVED_GROUPS_MAX: usize = 50;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -49,7 +50,7 @@ fn text_of(all: &[LinkStatus], table: fn(&LinkStatus) -> Table) -> String {
     }
     let of_link = |link: &LinkStatus| {
         let table = if link.mirrors.is_empty() { "no mirrors\n".to_owned() } else { table(link).render() };
-        heading(link) + &table + &lines("! ", &problems(link))
+        heading(link) + &table + &lines("", &moved_groups(link)) + &lines("! ", &problems(link))
     };
     all.iter().map(of_link).collect::<Vec<_>>().join("\n")
 }
@@ -102,6 +103,18 @@ fn by_partition(link: &LinkStatus) -> Table {
         table.row(cells.into_iter().chain(lag(mirror, one)));
     }
     table
+}
+
+fn moved_groups(link: &LinkStatus) -> Vec<String> {
+    let mut all = Vec::new();
+    for (group, topics) in link.moved_groups.iter().take(MOVED_GROUPS_MAX) {
+        let topics = Vec::from_iter(topics.iter().map(String::as_str)).join(", ");
+        all.push(format!("group `{group}` has moved here, and keeps its own positions in {topics:.200}"));
+    }
+    if link.moved_groups.len() > MOVED_GROUPS_MAX {
+        all.push(format!("and {} more groups; --json lists all", link.moved_groups.len() - MOVED_GROUPS_MAX));
+    }
+    all
 }
 
 fn problems(link: &LinkStatus) -> Vec<String> {

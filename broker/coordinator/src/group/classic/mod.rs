@@ -43,6 +43,7 @@ pub(crate) struct CommittedOffset {
     pub(crate) expires_at: Option<TimestampMs>,
     /// The commit's log position. Not part of the record.
     pub(crate) order: LogOrder,
+    pub(crate) writer: crate::Writer,
 }
 
 impl CommittedOffset {

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use thalweg_model::config::group::GroupBounds;
-use thalweg_model::metadata::{ClusterImage, ForkNumber, Topic};
+use thalweg_model::metadata::{ClusterImage, ForkNumber, Mirror, Topic};
 use thalweg_protocol::StrBytes;
 use uuid::Uuid;
 
@@ -40,6 +40,10 @@ impl Cluster {
 
     pub(crate) fn version(&self) -> u64 {
         self.image.version
+    }
+
+    pub(crate) fn mirror(&self, topic: &str) -> Option<&Mirror> {
+        if self.image.links.is_empty() { None } else { self.topic(topic)?.mirror.as_deref() }
     }
 
     /// Increases whenever a topic is created, expanded or deleted.

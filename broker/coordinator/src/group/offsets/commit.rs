@@ -8,7 +8,6 @@ use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
 use uuid::Uuid;
 
 use super::pending::LogOrder;
-use crate::Now;
 use crate::group::append::{Change, Completion};
 use crate::group::caller::{Caller, own};
 use crate::group::classic::state::GroupState;
@@ -19,6 +18,7 @@ use crate::group::limits::{GROUPS_MAX, STRING_LENGTH_MAX, TOPIC_NAME_LENGTH_MAX}
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 use crate::group::{ErrorCode, batch, wire};
+use crate::{Now, Writer};
 
 /// From this version on an unknown group gets GROUP_ID_NOT_FOUND.
 const GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
@@ -87,9 +87,8 @@ impl Group {
     fn has_changed(&self, topic: &StrBytes, partition: &OffsetCommitRequestPartition) -> bool {
         let Some(expected) = expected_offset(partition) else { return false };
         let index = partition.partition_index;
-        let is_changing =
-            self.offsets_in_flight.contains_key(&(topic.clone(), index)) || self.pending.has(topic, index);
-        is_changing || self.offsets.of(topic, index).map_or(NO_OFFSET, |stored| stored.offset) != expected
+        self.is_changing(topic, index)
+            || self.offsets.of(topic, index).map_or(NO_OFFSET, |stored| stored.offset) != expected
     }
 
     /// Kafka's `ClassicGroup.validateOffsetCommit`.
@@ -160,7 +159,8 @@ impl Group {
                 Ok(()) => {
                     let key =
                         OffsetKey { group: self.id.clone(), topic: name.clone(), partition: partition.partition_index };
-                    let value = Some(committed(topic.topic_id, partition, expires_at, cx.date()));
+                    let writer = self.writer_of_commit(&key, cx);
+                    let value = Some(committed(topic.topic_id, partition, expires_at, cx.date()).written_by(writer));
                     changes.push(Change::Offset { key, value });
                     0
                 }
@@ -259,5 +259,6 @@ fn committed(
         committed_at: now,
         expires_at,
         order: LogOrder::default(),
+        writer: Writer::Unknown,
     }
 }

@@ -19,7 +19,7 @@ use crate::group::effect::{Effect, replies};
 use crate::group::limits::{GROUPS_MAX, STRING_LENGTH_MAX};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
-use crate::{Now, ReplyTo};
+use crate::{Now, ReplyTo, ResetRule, Writer};
 
 /// The new positions of one group.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -28,6 +28,7 @@ pub struct GroupReset {
     /// The positions of a share group are its start offsets, which the share coordinator stores.
     pub is_share: bool,
     pub topics: Vec<TopicReset>,
+    pub rule: ResetRule,
 }
 
 /// A group's new positions in one topic, which need not exist yet.
@@ -52,7 +53,7 @@ impl GroupReset {
             let Some(topic) = image.topic(name) else { continue };
             topics.push(TopicReset { name: name.clone(), id: topic.id, offsets: offsets.clone() });
         }
-        Self { group: group.to_owned(), is_share, topics }
+        Self { group: group.to_owned(), is_share, topics, rule: ResetRule::Fencing }
     }
 }
 
@@ -65,6 +66,8 @@ impl TopicReset {
 
 impl GroupShard {
     /// Responds once the members' removal and the offsets are durable. After an error the caller must repeat it.
+    ///
+    /// A link's [`ResetRule`] fences no member, and keeps some positions.
     ///
     /// If another topic has taken a topic's name, the offsets of an earlier attempt are removed instead. A group of the
     /// other kind gives GROUP_ID_NOT_FOUND. For a share group, the caller stores the start offsets afterwards.
@@ -86,6 +89,9 @@ impl GroupShard {
         let (displaced, topics): (Vec<_>, Vec<_>) = reset.topics.iter().partition(|topic| topic.is_displaced(&image));
 
         let names: BTreeSet<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        if reset.rule != ResetRule::Fencing {
+            return self.copy_positions(reset, &topics);
+        }
         if !names.is_empty() {
             self.fence_readers(&id, &|name| names.contains(name));
         }
@@ -140,19 +146,23 @@ impl GroupShard {
     fn add_offsets(&self, group: &StrBytes, topic: &TopicReset, changes: &mut Vec<Change>) {
         let name = own(&topic.name);
         for (partition, at) in &topic.offsets {
-            let metadata = if self.cx.config.metadata_too_large(&at.metadata) { "" } else { &at.metadata };
-            let value = CommittedOffset {
-                offset: at.offset,
-                // With another cluster's epoch, a consumer could stall until the leader's has passed it.
-                leader_epoch: LeaderEpoch::NONE,
-                metadata: own(metadata),
-                topic_id: topic.id,
-                committed_at: self.cx.date(),
-                expires_at: None,
-                order: LogOrder::default(),
-            };
             let key = OffsetKey { group: group.clone(), topic: name.clone(), partition: *partition };
-            changes.push(Change::Offset { key, value: Some(value) });
+            changes.push(Change::Offset { key, value: Some(self.offset_of_reset(topic, at)) });
+        }
+    }
+
+    pub(crate) fn offset_of_reset(&self, topic: &TopicReset, at: &GroupOffset) -> CommittedOffset {
+        let metadata = if self.cx.config.metadata_too_large(&at.metadata) { "" } else { &at.metadata };
+        CommittedOffset {
+            offset: at.offset,
+            // With another cluster's epoch, a consumer could stall until the leader's has passed it.
+            leader_epoch: LeaderEpoch::NONE,
+            metadata: own(metadata),
+            topic_id: topic.id,
+            committed_at: self.cx.date(),
+            expires_at: None,
+            order: LogOrder::default(),
+            writer: Writer::of_reset(self.cx.cluster.mirror(&topic.name)),
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::group::limits::{GROUPS_MAX, STRING_LENGTH_MAX};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 use crate::group::{ErrorCode, wire};
-use crate::{Guard, Now, ReplyTo};
+use crate::{Guard, Now, ReplyTo, Writer};
 
 /// From this version on TxnOffsetCommit returns exact error codes (KIP-1319).
 const EXACT_ERRORS_VERSION: i16 = 6;
@@ -177,7 +177,8 @@ impl Group {
                 Ok(()) => {
                     let key =
                         OffsetKey { group: self.id.clone(), topic: name.clone(), partition: partition.partition_index };
-                    changes.push((key, committed(topic.topic_id, partition, cx.date())));
+                    let writer = self.writer_of_commit(&key, cx);
+                    changes.push((key, committed(topic.topic_id, partition, cx.date()).written_by(writer)));
                     0
                 }
                 Err(error) => error.code(),
@@ -201,5 +202,6 @@ fn committed(topic_id: Uuid, partition: &TxnOffsetCommitRequestPartition, now: T
         committed_at: now,
         expires_at: None,
         order: LogOrder::default(),
+        writer: Writer::Unknown,
     }
 }

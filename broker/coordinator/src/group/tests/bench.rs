@@ -101,10 +101,6 @@ impl Bench {
             "advance" => self.advance(command, &mut out),
             "clock" => crate::script::set_clock(&mut self.now, command),
             "restart" => self.restart(command, &mut out),
-            "roll" => {
-                let effects = self.shard.call_roll(&[command.text("topic", "t").to_owned()], self.now);
-                self.act(effects, &mut out);
-            }
             "unload" => {
                 let effects = self.shard.unload();
                 self.act(effects, &mut out);

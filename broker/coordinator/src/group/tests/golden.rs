@@ -246,6 +246,7 @@ fn older_offset_values_are_read() {
         committed_at: TimestampMs(9),
         expires_at: None,
         order: LogOrder::default(),
+        writer: crate::Writer::Unknown,
     };
     assert_eq!(read(&value(0, &[], &[])), (of.clone(), expected.clone()));
     assert_eq!(read(&value(2, &[], &[])), (of.clone(), expected.clone()));

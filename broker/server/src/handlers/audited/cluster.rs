@@ -105,6 +105,9 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
         LinkRequest::Cancel { name } => link("link.cancel", name),
         LinkRequest::Failback { name, accept, is_dry: false, .. } => with_consent(link("link.failback", name), accept),
         LinkRequest::Resume { name, topics } => link("link.resume", name).with("topics", topics),
+        LinkRequest::HandBack { name, groups, topics } => {
+            link("link.hand-back", name).with("groups", groups).with("topics", topics)
+        }
         LinkRequest::Drill { name } => link("link.drill", name),
         LinkRequest::Unfence { topics } => Entry::topic("link.unfence", topics),
         LinkRequest::Remote(RemoteRequest::Fence { link: name, topics, is_on }) => {

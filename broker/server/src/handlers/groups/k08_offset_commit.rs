@@ -82,6 +82,10 @@ fn refusal_of_group(response: &OffsetCommitResponse) -> Option<ErrorCode> {
 }
 
 async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitResponse {
+    if let Err(code) = groups::check_is_client(context) {
+        return wire::commit_error(asked, code);
+    }
+
     let mut request = asked.clone();
     let mut refused = Refusals::new();
     for (position, topic) in request.topics.iter_mut().enumerate() {

@@ -34,6 +34,7 @@ use thalweg_coordinator::{Now, ReplyKind, ReplyTo};
 use thalweg_model::limits::{
     MEMBER_REQUEST_ELEMENTS_MAX, MEMBER_REQUEST_SIZE_MAX_BYTES, REPEATED_GROUP_ID_MAX_BYTES, SUBSCRIBED_NAMES_MAX,
 };
+use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::metadata::{Topic, features};
 use thalweg_model::security::acl::{Operation, ResourceType, Rights};
 use thalweg_protocol::error::ErrorCode;
@@ -249,4 +250,13 @@ pub fn find_committed(context: &Context, topic: &TopicName) -> Result<Arc<Topic>
 pub(crate) fn heartbeat_code(core: &Core, member_epoch: i32, code: i16) -> i16 {
     let has_moved = member_epoch > 0 && code == ErrorCode::GroupIdNotFound.code() && core.image().has_had_links();
     if has_moved { ErrorCode::UnknownMemberId.code() } else { code }
+}
+
+/// A link sets offsets like a client only below cluster level 7. If its node has yet to learn of that level, it must try
+/// again, or its write would give the position to this site (ADR 0082).
+pub fn check_is_client(context: &Context) -> Result<(), ErrorCode> {
+    if context.client.is_service_itself() && context.core.image().level >= ClusterLevel::SAFEGUARDS {
+        return Err(ErrorCode::CoordinatorLoadInProgress);
+    }
+    Ok(())
 }

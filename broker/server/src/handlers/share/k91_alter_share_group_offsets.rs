@@ -68,6 +68,7 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
 
 /// Like [`check`], but accepts a group that does not exist yet.
 async fn check_or_new(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
+    groups::check_is_client(context)?;
     match check(context, Operation::Read, group).await {
         Err(ErrorCode::GroupIdNotFound) if share_queries::is_id_free_here(&context.core, group).await? => Ok(()),
         checked => checked,

@@ -77,6 +77,7 @@ fn is_sound(ask: &Ask) -> bool {
         Ask::BeginAt { start_offset, .. } => *start_offset >= 0,
         Ask::Read { .. } | Ask::Begin | Ask::Delete => true,
         Ask::AfterFork { ask, .. } => is_sound(ask),
+        Ask::Reset { .. } => false,
     }
 }
 

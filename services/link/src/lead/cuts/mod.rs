@@ -127,8 +127,21 @@ impl Asker {
         if lead.has_prefix() && !pending.offer.silent_coordinators.is_empty() {
             self.keep_silent_shares(&pending, lead.notes.borrow().cut.as_deref());
         }
+        if let Some(stored) = lead.notes.borrow().cut.as_deref() {
+            self.drop_rewound_shares(&pending, stored);
+        }
         pending.shares = self.shares.clone().unwrap_or_default();
         Ok(pending)
+    }
+
+    /// The last reading may be older than the loss for which a mirror was rewound.
+    fn drop_rewound_shares(&mut self, pending: &Pending, stored: &Cut) {
+        let Some(shares) = &mut self.shares else { return };
+        for (name, began) in &pending.copies {
+            if stored.topics.get(name).and_then(|topic| topic.copy).is_some_and(|copy| copy != *began) {
+                Rc::make_mut(shares).values_mut().for_each(|topics| drop(topics.remove(name)));
+            }
+        }
     }
 
     /// The offer does not tell which positions at a silent coordinator came from this cluster.

@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use futures::{StreamExt as _, stream};
-use thalweg_messages::link::{GroupOffset, GroupOffsets};
+use thalweg_messages::link::{GroupOffset, GroupOffsets, MetadataVersion};
+use thalweg_model::metadata::ClusterLevel;
 use thalweg_raft_types::Limit;
 use thalweg_replica::replication::cut::coordinator_of;
-use thalweg_service::cluster::TopicOffsets;
+use thalweg_service::cluster::{GroupReset, ResetRule, TopicOffsets};
 
-use super::Brought;
 use super::book::{Book, Overrun, Place, remember, remember_all, take_topics};
-use super::decide::{self, Rule, Targets};
+use super::decide::Targets;
+use super::{Brought, level_6};
 use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL};
 use crate::{Error, GroupKind, Result, Site, SourceCluster as _};
 
@@ -19,15 +20,15 @@ pub(super) struct Carrier {
     pub(super) kind: GroupKind,
     /// The positions that need no further write, in the mirrors of a link without a prefix.
     written: GroupOffsets,
-    /// Those are then read again, because they may have expired or been changed.
+    /// The copies that `written` is about, by topic.
+    copies: BTreeMap<String, MetadataVersion>,
+    /// Those are then written again, because they may have expired or been deleted.
     check_due: Option<Instant>,
     pub(super) book: Book,
 }
 
 #[derive(Default)]
 pub(super) struct Outcome {
-    /// The groups that are in use in this cluster.
-    pub(super) active: BTreeSet<String>,
     /// By group, with the positions that it lacks.
     pub(super) failed: BTreeMap<String, (TopicOffsets, Error)>,
 }
@@ -35,7 +36,7 @@ pub(super) struct Outcome {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Written {
     Stored,
-    /// The group has members.
+    /// The group has members that the rule waits for, or is of another kind.
     Refused,
 }
 
@@ -47,11 +48,12 @@ impl Outcome {
 
 impl Carrier {
     pub(super) fn new(kind: GroupKind) -> Self {
-        Self { kind, written: GroupOffsets::new(), check_due: None, book: Book::default() }
+        Self { kind, written: GroupOffsets::new(), copies: BTreeMap::new(), check_due: None, book: Book::default() }
     }
 
     pub(super) fn forget_written(&mut self) {
         self.written.clear();
+        self.copies.clear();
     }
 
     /// These positions are not written, unless the source changes them.
@@ -67,12 +69,7 @@ impl Carrier {
         let mut outcome = Outcome::default();
         for (group, wanted, refused) in results {
             match refused {
-                Ok(refused) => {
-                    self.note_written(&group, wanted, &refused, targets);
-                    if !refused.is_empty() {
-                        outcome.active.insert(group);
-                    }
-                }
+                Ok(refused) => self.note_written(&group, wanted, &refused, targets),
                 Err(error) => drop(outcome.failed.insert(group, (wanted, error))),
             }
         }
@@ -99,17 +96,16 @@ impl Carrier {
         &self,
         site: &impl Site,
         due: GroupOffsets,
-        targets: &Targets,
         brought: &mut Brought,
         outcome: &mut Outcome,
     ) -> GroupOffsets {
-        let rule_of = |place: Place<'_>, wanted: &GroupOffset| self.book.rule(targets, place, wanted);
+        let present_of = async |group: &str, _: &TopicOffsets| site.own().positions(self.kind, group).await;
 
         let mut announced = GroupOffsets::new();
-        for (group, wanted, present) in visit(site, self.kind, due, async |_, _, present| Ok(present)).await {
+        for (group, wanted, present) in visit(site, due, present_of).await {
             match present {
                 Ok(present) => {
-                    brought.announce(self.kind, &group, &present, &changes(&group, &wanted, &present, &rule_of));
+                    brought.announce(self.kind, &group, &present, &higher(&wanted, &present));
                     announced.insert(group, wanted);
                 }
                 Err(error) => drop(outcome.failed.insert(group, (wanted, error))),
@@ -119,21 +115,16 @@ impl Carrier {
     }
 
     /// Commits those positions in `topics` again that the source has too, so that they do not expire before the source's.
+    /// It also corrects those that belong to the link.
     pub(super) async fn renew(
         &self,
         site: &impl Site,
         source: &GroupOffsets,
         targets: &Targets,
         topics: &BTreeSet<String>,
-    ) {
+    ) -> Outcome {
         let wanted = take_topics(&mut targets.wanted_by_all(source), &|topic| topics.contains(topic));
-        let renew = async |group: &str, wanted: &TopicOffsets, present: TopicOffsets| {
-            let agreeing = decide::agreeing(wanted, present);
-            if agreeing.is_empty() { Ok(Written::Stored) } else { write(site, self.kind, group, &agreeing).await }
-        };
-
-        // Several renewals precede an expiry, so one may fail.
-        visit(site, self.kind, wanted, renew).await;
+        failures(write_all(site, self.kind, wanted, &|_, _| ResetRule::Renewing).await)
     }
 
     /// The positions that have changed at the source, by group.
@@ -141,6 +132,13 @@ impl Carrier {
         if self.check_due.is_none_or(|due| due <= now) {
             self.check_due = Some(now + OFFSETS_CHECK_INTERVAL);
             self.forget_written();
+        }
+
+        // A failback or `link follow` hands all positions back.
+        for (topic, target) in &targets.topics {
+            if self.copies.insert(topic.clone(), target.began).is_some_and(|began| began != target.began) {
+                take_topics(&mut self.written, &|name| name == topic);
+            }
         }
 
         let mut due = GroupOffsets::new();
@@ -172,85 +170,95 @@ impl Carrier {
         }
     }
 
-    /// Moves a group back. If that is not possible now, it is tried in each later round.
-    pub(super) async fn lower(&mut self, site: &impl Site, group: &str, overruns: Vec<Overrun>) -> Result<Written> {
-        let mut offsets = TopicOffsets::new();
-        for overrun in &overruns {
-            let at = GroupOffset { offset: overrun.end, metadata: String::new(), has_epoch: false };
-            offsets.entry(overrun.topic.clone()).or_default().insert(overrun.partition, at);
-        }
-
-        let written =
-            if offsets.is_empty() { Ok(Written::Stored) } else { write(site, self.kind, group, &offsets).await };
-        if !matches!(written, Ok(Written::Stored)) {
-            let known = self.book.overruns.entry(group.to_owned()).or_default();
-            known.retain(|known| {
-                offsets.get(&known.topic).is_none_or(|offsets| !offsets.contains_key(&known.partition))
-            });
-            known.extend(overruns);
-        }
-        written
-    }
-
     pub(super) async fn pay_debts(&mut self, site: &impl Site) -> Outcome {
-        let mut outcome = Outcome::default();
-        for (group, wanted, written) in write_all(site, self.kind, self.book.owed.clone(), &|_, _| Rule::Raising).await
-        {
-            match written {
-                Ok(_) => drop(self.book.owed.remove(&group)),
-                Err(error) => drop(outcome.failed.insert(group, (wanted, error))),
-            }
-        }
+        let image = site.image();
+        let rule_of = |place: Place<'_>, _: &GroupOffset| {
+            // A group may have continued since the failover. Only a mirror's positions tell their writers.
+            let is_mirror = image.topic(place.topic).is_some_and(|topic| topic.mirror.is_some());
+            if is_mirror && image.level >= ClusterLevel::SAFEGUARDS { ResetRule::Following } else { ResetRule::Raising }
+        };
+        let mut outcome = failures(write_all(site, self.kind, self.book.owed.clone(), &rule_of).await);
+        self.book.owed.retain(|group, _| outcome.failed.contains_key(group));
 
-        for (group, mut overruns) in self.book.overruns.clone() {
-            let lowered = async {
-                let present = site.own().positions(self.kind, &group).await?;
-                let position = |overrun: &Overrun| Some(present.get(&overrun.topic)?.get(&overrun.partition)?.offset);
-                overruns.retain(|overrun| position(overrun) == Some(overrun.position));
-
-                self.book.overruns.remove(&group);
-                match self.lower(site, &group, overruns).await? {
-                    Written::Stored => Ok(()),
-                    Written::Refused => {
-                        Err(Error::Unavailable("it may have read removed records, and has members; stop it".to_owned()))
-                    }
-                }
-            };
-            if let Err(error) = lowered.await {
-                outcome.failed.insert(group, (TopicOffsets::new(), error));
+        for (group, overruns) in self.book.overruns.clone() {
+            match self.lower(site, &group, &overruns).await {
+                Ok(()) => drop(self.book.overruns.remove(&group)),
+                Err(error) => drop(outcome.failed.insert(group, (TopicOffsets::new(), error))),
             }
         }
         outcome
     }
+
+    /// Finishes a rewind of release 0.4.0.
+    async fn lower(&self, site: &impl Site, group: &str, overruns: &[Overrun]) -> Result<()> {
+        let present = site.own().positions(self.kind, group).await?;
+        let mut offsets = TopicOffsets::new();
+        for Overrun { topic, partition, position, end } in overruns {
+            if present.get(topic).and_then(|offsets| offsets.get(partition)).is_some_and(|at| at.offset == *position) {
+                let at = GroupOffset { offset: *end, metadata: String::new(), has_epoch: false };
+                offsets.entry(topic.clone()).or_default().insert(*partition, at);
+            }
+        }
+
+        match write(site, self.kind, group, ResetRule::Fencing, &offsets).await? {
+            Written::Stored => Ok(()),
+            Written::Refused => Err(Error::Unavailable("it may have read removed records, and has members".to_owned())),
+        }
+    }
 }
 
-type RuleOf<'a> = &'a dyn Fn(Place<'_>, &GroupOffset) -> Rule;
+type RuleOf<'a> = &'a dyn Fn(Place<'_>, &GroupOffset) -> ResetRule;
 
-fn changes(group: &str, wanted: &TopicOffsets, present: &TopicOffsets, rule_of: RuleOf<'_>) -> TopicOffsets {
-    decide::changes(wanted, present, &|topic, partition, wanted| rule_of(Place { group, topic, partition }, wanted))
+/// Those of the wanted positions that are missing, or higher than the present ones.
+fn higher(wanted: &TopicOffsets, present: &TopicOffsets) -> TopicOffsets {
+    let mut higher = wanted.clone();
+    for (topic, offsets) in &mut higher {
+        let present = |index: &i32| present.get(topic)?.get(index);
+        offsets.retain(|index, wanted| present(index).is_none_or(|at| at.offset < wanted.offset));
+    }
+    higher
 }
 
-/// Returns each group with its wanted positions, and those that it has refused because it has members.
+fn failures(results: Vec<(String, TopicOffsets, Result<TopicOffsets>)>) -> Outcome {
+    let failed = results.into_iter().filter_map(|(group, wanted, result)| Some((group, (wanted, result.err()?))));
+    Outcome { failed: failed.collect() }
+}
+
+/// Returns each group with its wanted positions, and those that it has refused.
 async fn write_all(
     site: &impl Site,
     kind: GroupKind,
     due: GroupOffsets,
     rule_of: RuleOf<'_>,
 ) -> Vec<(String, TopicOffsets, Result<TopicOffsets>)> {
-    let merge = async |group: &str, wanted: &TopicOffsets, present: TopicOffsets| {
-        let changes = changes(group, wanted, &present, rule_of);
-        let is_refused = !changes.is_empty() && write(site, kind, group, &changes).await? == Written::Refused;
-        Ok(if is_refused { changes } else { TopicOffsets::new() })
+    let write_group = async |group: &str, wanted: &TopicOffsets| {
+        let mut refused = TopicOffsets::new();
+        for (rule, offsets) in by_rule(group, wanted, rule_of) {
+            if write(site, kind, group, rule, &offsets).await? == Written::Refused {
+                offsets.into_iter().for_each(|(topic, offsets)| refused.entry(topic).or_default().extend(offsets));
+            }
+        }
+        Ok(refused)
     };
-    visit(site, kind, due, merge).await
+    visit(site, due, write_group).await
 }
 
-/// Runs `step` with each group's name, its wanted positions and its present ones.
+fn by_rule(group: &str, wanted: &TopicOffsets, rule_of: RuleOf<'_>) -> BTreeMap<ResetRule, TopicOffsets> {
+    let mut parts = BTreeMap::<ResetRule, TopicOffsets>::new();
+    for (topic, offsets) in wanted {
+        for (partition, at) in offsets {
+            let rule = rule_of(Place { group, topic, partition: *partition }, at);
+            parts.entry(rule).or_default().entry(topic.clone()).or_default().insert(*partition, at.clone());
+        }
+    }
+    parts
+}
+
+/// Runs `step` with each group's name and its wanted positions.
 async fn visit<T>(
     site: &impl Site,
-    kind: GroupKind,
     due: GroupOffsets,
-    step: impl AsyncFn(&str, &TopicOffsets, TopicOffsets) -> Result<T>,
+    step: impl AsyncFn(&str, &TopicOffsets) -> Result<T>,
 ) -> Vec<(String, TopicOffsets, Result<T>)> {
     if due.is_empty() {
         return Vec::new();
@@ -265,7 +273,7 @@ async fn visit<T>(
         if is_down {
             return Err(Error::Unavailable("its coordinator is down".to_owned()));
         }
-        step(group, wanted, site.own().positions(kind, group).await?).await
+        step(group, wanted).await
     };
     let one = async |(group, wanted): (String, TopicOffsets)| {
         let result = attempt(&group, &wanted).await;
@@ -276,13 +284,27 @@ async fn visit<T>(
     stream::iter(due).map(one).buffer_unordered(at_once).collect().await
 }
 
-async fn write(site: &impl Site, kind: GroupKind, group: &str, offsets: &TopicOffsets) -> Result<Written> {
-    let is_stored = match kind {
-        GroupKind::Consumer => site.commit(group, offsets).await?,
-        GroupKind::Share => match site.set_share_offsets(group, offsets).await {
-            Err(Error::Invalid(_)) => false,
-            other => other.map(|()| true)?,
-        },
+pub(super) async fn write(
+    site: &impl Site,
+    kind: GroupKind,
+    group: &str,
+    rule: ResetRule,
+    offsets: &TopicOffsets,
+) -> Result<Written> {
+    let image = site.image();
+    let offsets = if image.level < ClusterLevel::SAFEGUARDS && rule != ResetRule::Fencing {
+        &level_6::changes(&image, rule, offsets, &site.own().positions(kind, group).await?)
+    } else {
+        offsets
     };
-    Ok(if is_stored { Written::Stored } else { Written::Refused })
+    if offsets.is_empty() {
+        return Ok(Written::Stored);
+    }
+
+    let reset = GroupReset { rule, ..GroupReset::new(&image, group, kind == GroupKind::Share, offsets) };
+    match site.reset_group(reset).await {
+        Ok(()) => Ok(Written::Stored),
+        Err(Error::Invalid(_)) => Ok(Written::Refused),
+        Err(error) => Err(error),
+    }
 }

@@ -5,23 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Cut, CutKind, GroupOffset, GroupOffsets, LinkState, MetadataVersion, Roles, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Topic};
-use thalweg_service::cluster::TopicOffsets;
+use thalweg_service::cluster::{ResetRule, TopicOffsets};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
 use crate::status::View;
-
-/// How the source's position of a group meets one in this cluster.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Rule {
-    Exact,
-    /// A higher offset stays if a consumer has committed it here.
-    Yielding,
-    /// Any higher offset stays.
-    Raising,
-    /// Any offset stays.
-    Filling,
-}
 
 /// The mirror, at either site, through which a link with a prefix exchanges a topic's positions. What the link remembers
 /// holds only for that mirror.
@@ -35,12 +23,14 @@ pub(super) struct Pairing {
 /// A topic of this cluster that gets positions.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
-    pub(super) rule: Rule,
+    pub(super) rule: ResetRule,
     /// The link's writes outlast its leader, so that it writes only when the source changes.
     pub(super) is_remembered: bool,
     /// It was promoted earlier. A link that has no memory of that takes the source's positions as carried.
     pub(super) is_promoted: bool,
     pub(super) pairing: Option<Pairing>,
+    /// The beginning of a mirror's copy.
+    pub(super) began: MetadataVersion,
     /// `None` for a partition that is stopped, or whose end is unknown.
     ends: Vec<Option<i64>>,
 }
@@ -48,7 +38,7 @@ pub(super) struct Target {
 impl Target {
     /// Whether it is this cluster's own topic in active-active.
     fn is_original(&self) -> bool {
-        self.rule == Rule::Raising && !self.is_promoted
+        self.rule == ResetRule::Raising && !self.is_promoted
     }
 }
 
@@ -80,13 +70,17 @@ impl Targets {
                 (None, end) => end.map(|end| end.offset),
             });
 
-            // The old site's own offsets may lie in the records that it has set aside.
-            let rule = if seen.mirror.has_returned { Rule::Exact } else { Rule::Yielding };
-            self.add(
-                seen.source_name,
-                seen.topic,
-                Target { rule, is_remembered: false, is_promoted: false, pairing: None, ends: ends.collect() },
-            );
+            // Under a prefix a group may move back and forth, so its progress at either site counts.
+            let rule = if view.link.spec.prefix.is_empty() { ResetRule::Following } else { ResetRule::Yielding };
+            let target = Target {
+                rule,
+                is_remembered: false,
+                is_promoted: false,
+                pairing: None,
+                began: seen.mirror.began,
+                ends: ends.collect(),
+            };
+            self.add(seen.source_name, seen.topic, target);
         }
     }
 
@@ -116,8 +110,14 @@ impl Targets {
 
     /// Adds the topics that take writes here, and whose readers may still be at the source.
     pub(super) fn add_served(&mut self, view: &View, own_cluster: &str, roles: Option<&Roles>) {
-        let served =
-            Target { rule: Rule::Raising, is_remembered: true, is_promoted: false, pairing: None, ends: Vec::new() };
+        let served = Target {
+            rule: ResetRule::Raising,
+            is_remembered: true,
+            is_promoted: false,
+            pairing: None,
+            began: MetadataVersion::default(),
+            ends: Vec::new(),
+        };
         for topic in promoted(&view.image, &view.link) {
             let partitions = topic.mirror.iter().flat_map(|mirror| &mirror.partitions);
             let ends = partitions.map(|partition| Some(partition.end.offset)).collect();
@@ -131,18 +131,9 @@ impl Targets {
         }
     }
 
-    pub(super) fn exact(mut self) -> Self {
-        self.topics.values_mut().for_each(|target| target.rule = Rule::Exact);
-        self
-    }
-
     pub(super) fn remembered(mut self) -> Self {
         self.topics.values_mut().for_each(|target| target.is_remembered = true);
         self
-    }
-
-    pub(super) fn has_mirrors(&self) -> bool {
-        self.topics.values().any(|target| target.rule != Rule::Raising)
     }
 
     pub(super) fn is_paired(&self, topic: &str) -> bool {
@@ -200,42 +191,6 @@ pub(super) fn originals<'a>(
     })
 }
 
-/// Those of the wanted positions that must be written.
-pub(super) fn changes(
-    wanted: &TopicOffsets,
-    present: &TopicOffsets,
-    rule_of: &dyn Fn(&str, i32, &GroupOffset) -> Rule,
-) -> TopicOffsets {
-    let mut changes = TopicOffsets::new();
-    for (topic, offsets) in wanted {
-        for (index, wanted) in offsets {
-            let present = present.get(topic).and_then(|offsets| offsets.get(index));
-            let stays = present.is_some_and(|present| match rule_of(topic, *index, wanted) {
-                Rule::Filling => true,
-                Rule::Raising => present.offset >= wanted.offset,
-                Rule::Yielding if present.has_epoch => present.offset >= wanted.offset,
-                Rule::Yielding | Rule::Exact => present == wanted,
-            });
-            if !stays {
-                changes.entry(topic.clone()).or_default().insert(*index, wanted.clone());
-            }
-        }
-    }
-    changes
-}
-
-/// The present positions that are at the wanted offsets.
-pub(super) fn agreeing(wanted: &TopicOffsets, mut present: TopicOffsets) -> TopicOffsets {
-    for (topic, offsets) in &mut present {
-        let wanted = wanted.get(topic);
-        offsets.retain(|index, at| {
-            wanted.and_then(|wanted| wanted.get(index)).is_some_and(|wanted| wanted.offset == at.offset)
-        });
-    }
-    present.retain(|_, offsets| !offsets.is_empty());
-    present
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -244,10 +199,11 @@ mod tests {
         /// The mirror `east.orders`, with one partition.
         pub(in crate::lead::positions) fn of_prefixed_mirror() -> Self {
             let target = Target {
-                rule: Rule::Yielding,
+                rule: ResetRule::Yielding,
                 is_remembered: true,
                 is_promoted: false,
                 pairing: Some(Pairing::default()),
+                began: MetadataVersion::default(),
                 ends: vec![Some(10)],
             };
             Self {
@@ -257,33 +213,15 @@ mod tests {
         }
     }
 
-    fn offsets(topic: &str, all: &[(i64, bool)]) -> TopicOffsets {
-        let at = |&(offset, has_epoch): &(i64, bool)| GroupOffset { offset, metadata: String::new(), has_epoch };
+    fn offsets(topic: &str, all: &[i64]) -> TopicOffsets {
+        let at = |offset: &i64| GroupOffset { offset: *offset, metadata: String::new(), has_epoch: false };
         [(topic.to_owned(), (0..).zip(all.iter().map(at)).collect())].into()
     }
 
     #[test]
-    fn an_offset_never_passes_the_copy_and_undoes_no_local_progress() {
-        let source = offsets("t", &[(90, true), (5, true), (5, true), (5, true)]);
-        let present = offsets("east.t", &[(1, false), (7, true), (7, false)]);
-
-        for (rule, partitions) in
-            [(Rule::Exact, &[0, 1, 2][..]), (Rule::Yielding, &[0, 2]), (Rule::Raising, &[0]), (Rule::Filling, &[])]
-        {
-            let ends = vec![Some(10), Some(10), Some(10), None];
-            let targets = Targets {
-                topics: [(
-                    "east.t".to_owned(),
-                    Target { rule, is_remembered: false, is_promoted: false, pairing: None, ends },
-                )]
-                .into(),
-                names: [("t".to_owned(), "east.t".to_owned())].into(),
-            };
-
-            let wanted = targets.wanted(&source);
-            assert_eq!(wanted, offsets("east.t", &[(10, false), (5, false), (5, false)]));
-            let changes = changes(&wanted, &present, &|_, _, _| rule);
-            assert!(changes.values().flat_map(|offsets| offsets.keys()).eq(partitions), "{rule:?}");
-        }
+    fn an_offset_never_passes_the_copy() {
+        let mut targets = Targets::of_prefixed_mirror();
+        targets.topics.values_mut().for_each(|target| target.ends = vec![Some(10), Some(10), None]);
+        assert_eq!(targets.wanted(&offsets("orders", &[90, 5, 5])), offsets("east.orders", &[10, 5]));
     }
 }

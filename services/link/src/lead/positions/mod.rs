@@ -1,12 +1,13 @@
-//! Follows the positions of groups: as the source has them now, or as of the stored cut.
+//! Follows the positions of groups: as the source has them now, or as of the stored cut. The coordinators decide
+//! which positions a write replaces (ADR 0082).
 
 mod book;
 mod brought;
 mod carrier;
 mod decide;
 mod echoes;
-mod rewind;
-mod roll_call;
+mod level_6;
+mod moved;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,19 +17,18 @@ use futures::future::join;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
-use thalweg_model::metadata::Link;
+use thalweg_model::metadata::{ClusterLevel, Link};
 use thalweg_model::selection::Selection;
 use thalweg_service::cut::Covers;
 
 use self::book::{Book, remember_all, take_topics};
 pub(crate) use self::brought::{Brought, withhold};
 use self::carrier::{Carrier, Outcome};
-use self::decide::{Pairing, Rule, Targets};
+use self::decide::{Pairing, Targets};
 use self::echoes::Echoes;
 pub(crate) use self::echoes::add_copied;
-pub(super) use self::rewind::lower;
-use self::rewind::{Deferred, defer};
-use self::roll_call::RollCall;
+pub(super) use self::level_6::lower;
+pub(crate) use self::moved::{Moved, hand_back};
 use super::{Lead, Pace};
 use crate::limits::{
     GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL, OFFSETS_INTERVAL, RENEWAL_INTERVAL_MAX, RENEWALS_PER_RETENTION,
@@ -55,12 +55,12 @@ pub(super) struct Positions {
     shares: Carrier,
     /// `None` until the record is loaded.
     stored: Option<Books>,
-    deferred: Deferred,
     pairings: Pairings,
     /// By topic.
-    renewed_at: BTreeMap<String, Instant>,
+    renewal_due: BTreeMap<String, Instant>,
+    /// The coordinators record the positions' writers, as they do from cluster level 7 on.
+    has_writers: bool,
     brought: Brought,
-    roll_call: RollCall,
 }
 
 /// By the name of the topic in this cluster.
@@ -71,8 +71,6 @@ type Pairings = BTreeMap<String, Pairing>;
 struct Books {
     consumers: Book,
     shares: Book,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    deferred: Deferred,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pairings: Pairings,
     #[serde(default, skip_serializing_if = "Brought::is_empty")]
@@ -217,7 +215,6 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
 
     let positions = &mut lead.standby.lock().await.positions;
     let loaded = positions.load(lead).await;
-    positions.check_no_dead_members(lead, view, &read).await?;
 
     let mut targets = Targets::default();
     targets.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
@@ -233,11 +230,10 @@ impl Default for Positions {
             consumers: Carrier::new(GroupKind::Consumer),
             shares: Carrier::new(GroupKind::Share),
             stored: None,
-            deferred: Deferred::new(),
             pairings: Pairings::new(),
-            renewed_at: BTreeMap::new(),
+            renewal_due: BTreeMap::new(),
             brought: Brought::default(),
-            roll_call: RollCall::default(),
+            has_writers: false,
         }
     }
 }
@@ -264,37 +260,21 @@ impl Positions {
         }
     }
 
-    /// A group that cannot be given its positions now gets them later, and does not delay the failover.
+    /// A group that cannot be given its positions now gets them later, and does not delay the failover. A position that
+    /// belongs to this site stays. If it lies in removed records, its coordinator lowers it at the fork.
     pub(super) async fn end_at_cut<S: Site>(&mut self, lead: &Lead<S>, view: &View, cut: &Cut) {
         let mut targets = Targets::default();
         targets.add_mirrors(view, Some(&Covers::new(cut, &view.link)), &|stage| stage == Stage::Abandoned);
-        let targets = targets.exact();
-        let _ = self.lower_deferred(&lead.site).await;
+        targets.drop_later_copies(view, cut);
 
         for (carrier, source) in [(&mut self.consumers, &cut.groups), (&mut self.shares, &cut.shares)] {
             carrier.forget_written();
             let due = carrier.due(source, &targets, lead.site.now());
             let outcome = carrier.carry(&lead.site, due, &targets).await;
-            tell_active(lead, carrier.kind, &outcome);
             carrier.owe(outcome);
         }
         lead.tell(Problem::CutOffsets, None);
         lead.note(Problem::RewoundGroups, self.save(lead).await);
-    }
-
-    /// Fails while a group refuses its positions in a returned topic, and its members may be dead.
-    async fn check_no_dead_members<S: Site>(&mut self, lead: &Lead<S>, view: &View, read: &Read) -> Result<()> {
-        let mut returned = Targets::default();
-        returned.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
-        returned.topics.retain(|_, target| target.rule == Rule::Exact);
-        if returned.topics.is_empty() || !self.roll_call.is_open(lead.began, view.now) {
-            return Ok(());
-        }
-
-        let outcome = self.carry(lead, &read.consumers, &read.shares, &returned).await;
-        let Some(group) = outcome.active.first() else { return Ok(()) };
-        self.roll_call.repeat_if_due(&lead.site, lead.began, returned.topics.into_keys().collect()).await;
-        Err(Error::Unavailable(format!("for the members of group `{group:.100}` here to leave")))
     }
 
     /// A mirror that is copied again has none of the positions that the link remembers.
@@ -320,7 +300,7 @@ impl Positions {
         let mut announced = Vec::new();
         for (carrier, due) in [&self.consumers, &self.shares].into_iter().zip(due.iter_mut()) {
             let own = take_topics(due, &|topic| targets.is_original(topic));
-            announced.push(carrier.announce(&lead.site, own, targets, &mut self.brought, &mut outcome).await);
+            announced.push(carrier.announce(&lead.site, own, &mut self.brought, &mut outcome).await);
         }
 
         // The round saves again, and fails then.
@@ -331,22 +311,36 @@ impl Positions {
     }
 
     /// A position that is missing here counts as deleted by an operator, so none may expire while the source has it.
-    async fn renew(&mut self, site: &impl Site, consumers: &GroupOffsets, targets: &Targets) {
+    /// A leader begins with a renewal, because its predecessor may have written positions that it has not noted.
+    async fn renew(&mut self, site: &impl Site, consumers: &GroupOffsets, shares: &GroupOffsets, targets: &Targets) {
         let retention = Duration::from_secs(60 * u64::from(site.settings().offsets_retention_minutes.unsigned_abs()));
         let interval = (retention / RENEWALS_PER_RETENTION).min(RENEWAL_INTERVAL_MAX);
         let now = site.now();
 
         let mut topics = BTreeSet::new();
         for topic in targets.topics.keys().filter(|topic| targets.is_paired(topic)) {
-            let renewed_at = self.renewed_at.entry(topic.clone()).or_insert(now);
-            if now >= *renewed_at + interval {
-                *renewed_at = now;
+            if self.renewal_due.get(topic).is_none_or(|due| now >= *due) {
+                self.renewal_due.insert(topic.clone(), now + interval);
                 topics.insert(topic.clone());
             }
         }
 
         if !topics.is_empty() {
-            self.consumers.renew(site, consumers, targets, &topics).await;
+            let consumers = self.consumers.renew(site, consumers, targets, &topics).await;
+            let shares = self.shares.renew(site, shares, targets, &topics).await;
+            let failed = consumers.failed.values().chain(shares.failed.values());
+            for topic in failed.flat_map(|(offsets, _)| offsets.keys()) {
+                self.renewal_due.insert(topic.clone(), now + interval.min(OFFSETS_CHECK_INTERVAL));
+            }
+        }
+    }
+
+    /// Once the coordinators record writers, all positions are written again, so that the link's are known as such.
+    fn note_level(&mut self, level: ClusterLevel) {
+        if level >= ClusterLevel::SAFEGUARDS && !std::mem::replace(&mut self.has_writers, true) {
+            self.consumers.forget_written();
+            self.shares.forget_written();
+            self.renewal_due.clear();
         }
     }
 
@@ -357,31 +351,24 @@ impl Positions {
         shares: &GroupOffsets,
         targets: &Targets,
     ) -> Outcome {
-        // The next payment of debts tells of a failure.
-        let _ = self.lower_deferred(&lead.site).await;
+        self.note_level(lead.site.image().level);
 
         let now = lead.site.now();
         let mut due = [self.consumers.due(consumers, targets, now), self.shares.due(shares, targets, now)];
         let mut all = self.announce(lead, &mut due, targets).await;
-        self.renew(&lead.site, consumers, targets).await;
+        self.renew(&lead.site, consumers, shares, targets).await;
 
         for (carrier, due) in [&mut self.consumers, &mut self.shares].into_iter().zip(due) {
-            let outcome = carrier.carry(&lead.site, due, targets).await;
-            if targets.has_mirrors() {
-                tell_active(lead, carrier.kind, &outcome);
-            }
-            all.active.extend(outcome.active);
-            all.failed.extend(outcome.failed);
+            all.failed.extend(carrier.carry(&lead.site, due, targets).await.failed);
         }
         all
     }
 
     async fn pay_debts<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
         self.load(lead).await?;
-        let lowered = self.lower_deferred(&lead.site).await;
         let image = lead.site.image();
         self.pairings.retain(|topic, _| image.topic(topic).is_some());
-        self.renewed_at.retain(|topic, _| image.topic(topic).is_some());
+        self.renewal_due.retain(|topic, _| image.topic(topic).is_some());
 
         let mut failed = BTreeMap::new();
         for carrier in [&mut self.consumers, &mut self.shares] {
@@ -389,7 +376,7 @@ impl Positions {
             failed.extend(carrier.pay_debts(&lead.site).await.failed);
         }
         self.save(lead).await?;
-        Outcome { failed, ..Outcome::default() }.failure().map_or(lowered, |failure| Err(Error::Unavailable(failure)))
+        Outcome { failed }.failure().map_or(Ok(()), |failure| Err(Error::Unavailable(failure)))
     }
 
     async fn load<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
@@ -397,7 +384,6 @@ impl Positions {
             let books: Books = Record::Positions.load(&lead.site, lead.link.id).await?.unwrap_or_default();
             self.consumers.book.add_earlier(books.consumers.clone());
             self.shares.book.add_earlier(books.shares.clone());
-            books.deferred.iter().for_each(|(index, ends)| defer(&mut self.deferred, *index, ends));
             self.pairings.clone_from(&books.pairings);
             self.brought.extend(books.brought.clone());
             self.stored = Some(books);
@@ -409,7 +395,6 @@ impl Positions {
         let is_unchanged = |stored: &Books| {
             stored.consumers == self.consumers.book
                 && stored.shares == self.shares.book
-                && stored.deferred == self.deferred
                 && stored.pairings == self.pairings
                 && stored.brought == self.brought
         };
@@ -421,7 +406,6 @@ impl Positions {
         let books = Books {
             consumers: self.consumers.book.clone(),
             shares: self.shares.book.clone(),
-            deferred: self.deferred.clone(),
             pairings: self.pairings.clone(),
             brought: self.brought.clone(),
         };
@@ -429,15 +413,4 @@ impl Positions {
         self.stored = Some(books);
         Ok(())
     }
-}
-
-fn tell_active<S: Site>(lead: &Lead<S>, kind: GroupKind, outcome: &Outcome) {
-    let problem = match kind {
-        GroupKind::Consumer => Problem::ActiveGroups,
-        GroupKind::Share => Problem::ActiveShareGroups,
-    };
-    // Under a prefix, a group usually runs in both clusters.
-    let is_told = !outcome.active.is_empty() && !lead.has_prefix();
-    let groups: Vec<&str> = outcome.active.iter().map(String::as_str).collect();
-    lead.tell(problem, is_told.then(|| format!("{:.500}", groups.join(", "))));
 }

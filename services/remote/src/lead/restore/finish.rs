@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_messages::link::GroupOffset;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, ImageRecord, Origin, RemoteCommand};
-use thalweg_service::cluster::{self, Cluster as _, GroupReset, Placing, TopicReset};
+use thalweg_service::cluster::{self, Cluster as _, GroupReset, Placing, ResetRule, TopicReset};
 use uuid::Uuid;
 
 use super::commits::restore_commits;
@@ -164,11 +164,21 @@ fn resets(point: &Point, ids: &TopicIds) -> Vec<GroupReset> {
     let mut resets = Vec::new();
     for (group, offsets) in &point.groups {
         let topics = offsets.iter().filter_map(|(name, offsets)| topic_reset(name, offsets));
-        resets.push(GroupReset { group: group.clone(), is_share: false, topics: topics.collect() });
+        resets.push(GroupReset {
+            group: group.clone(),
+            is_share: false,
+            topics: topics.collect(),
+            rule: ResetRule::Fencing,
+        });
     }
     for (group, starts) in point.surroundings.iter().flat_map(|surroundings| &surroundings.share_groups) {
         let topics = point.topics.iter().filter_map(|topic| topic_reset(&topic.name, starts.get(&topic.id?)?));
-        resets.push(GroupReset { group: group.clone(), is_share: true, topics: topics.collect() });
+        resets.push(GroupReset {
+            group: group.clone(),
+            is_share: true,
+            topics: topics.collect(),
+            rule: ResetRule::Fencing,
+        });
     }
     resets.retain(|reset| !reset.topics.is_empty());
     resets

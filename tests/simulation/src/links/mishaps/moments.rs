@@ -7,7 +7,6 @@ use thalweg_messages::link::{CutStep, GroupOffset, Stage};
 use thalweg_messages::loss::LossKind;
 use thalweg_messages::remote::Source;
 use thalweg_replica::replication::cut::survey;
-use thalweg_service::cluster::Cluster as _;
 
 use crate::draw::{Draw, Feature, Features};
 use crate::links::cuts::offered_ms;
@@ -64,7 +63,7 @@ fn commit_end(sites: &mut Sites, group: &'static str) -> Result<i64, String> {
     sites.operate(EAST, move |site| async move {
         let position = GroupOffset { offset, metadata: String::new(), has_epoch: false };
         let offsets = [(TOPICS[0].to_owned(), [(0, position)].into())].into();
-        site.commit(group, &offsets).await.map(drop)
+        site.store_offsets(group, &offsets).await
     })?;
     Ok(offset)
 }

@@ -238,6 +238,11 @@ impl Cuts {
             };
 
             match pending.offer.topics.get(*name).filter(|offered| !is_other_topic(offered.id, seen.mirror.source_id)) {
+                // An offer from before a rewind may have positions in the records that its source has lost since.
+                Some(_) if seen.mirror.has_returned && pending.copies.get(*name) != Some(&seen.mirror.began) => {
+                    judged.culprits.insert(part, Trouble::Returning);
+                    continue;
+                }
                 Some(offered) => {
                     if let Err(trouble) =
                         arrival::check(view, seen, offered, covers.as_ref().and_then(|covers| covers.of(seen.topic)))
@@ -364,6 +369,13 @@ impl Cuts {
         let moved = pending.groups.iter().filter(|(group, _)| has_moved(group));
         cut.groups.extend(moved.map(|(group, topics)| (group.clone(), topics.clone())));
 
+        // The groups that stay behind have positions in the records of the earlier copy.
+        for name in copied_again(&cut, &judged) {
+            for (_, topics) in cut.groups.iter_mut().filter(|(group, _)| !has_moved(group)) {
+                topics.remove(&name);
+            }
+        }
+
         for culprit in &judged.culprits {
             if let (Part::Topic(name), Trouble::Lost(_) | Trouble::Stopped(_, Stop::Recreated)) = culprit {
                 keep_positions(name, &mut cut.groups, before.as_ref().map(|before| &before.groups));
@@ -402,6 +414,18 @@ impl Cuts {
         self.reached.retain(|part, _| !matches!(part, Part::Group(_)));
         self.reached.extend(behind);
     }
+}
+
+/// The topics that move to their first cut after a rewind.
+fn copied_again(cut: &Cut, judged: &Judged) -> Vec<String> {
+    let mut names = Vec::new();
+    for (part, entry) in &judged.ready {
+        let (Part::Topic(name), Some(entry)) = (part, entry) else { continue };
+        if cut.topics.get(name).is_some_and(|before| before.copy.is_some() && before.copy != entry.copy) {
+            names.push(name.clone());
+        }
+    }
+    names
 }
 
 /// Without the ties, any commit may span all parts.

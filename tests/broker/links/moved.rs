@@ -1,0 +1,60 @@
+//! Groups that move to a mirror before its promotion.
+
+use serde_json::Value;
+use uuid::Uuid;
+
+use super::switches::mirrored;
+use super::{Site, becomes, eventually, one_with, options};
+use crate::share_member::{Ack, Member, create_group};
+
+fn topic_id(site: &Site) -> Uuid {
+    let described: Value = serde_json::from_str(&site.run("topic describe orders --json")).unwrap();
+    Uuid::from_bytes(thalweg_protocol::parse_uuid(described["topics"][0]["id"].as_str().unwrap()).unwrap())
+}
+
+/// A member of the share group `workers` accepts the records up to `last`. Returns the first offset that it has got.
+fn work(site: &Site, last: i64) -> i64 {
+    let topic = topic_id(site);
+    let (mut member, first) = eventually(|| {
+        let mut member = Member::connect(&site.bootstrap, "workers", 1, (topic, 1)).unwrap();
+        let fetched = member.fetch(100, 500, &[]).map_err(|lost| format!("{lost:?}"))?;
+        Ok((member, fetched.delivered.first().ok_or("no record")?.offset))
+    });
+    let codes = member.acknowledge(&[Ack { partition: 0, first, last, types: vec![Ack::ACCEPT] }]).unwrap();
+    assert_eq!(codes.get(&0), Some(&0));
+    member.close().unwrap();
+    first
+}
+
+#[test]
+fn a_group_keeps_the_position_that_it_has_committed_in_a_mirror_until_it_is_handed_back() {
+    let start = || one_with(options().settings(&["share.coordinator.state.topic.num.partitions=2"]));
+    let ((_east, east), (mut west_node, west)) = (start(), start());
+    mirrored(&east, &west);
+    create_group(&east.bootstrap, "workers", "orders");
+    assert_eq!(work(&east, 0), 0);
+    let groups = ["billing", "trial", "idle"];
+    groups.iter().for_each(|group| east.commit(group, "orders", 1));
+    becomes([Some(1); 3], || groups.map(|group| west.committed(group, "orders")));
+    west.says("group describe workers", "orders");
+
+    groups.iter().for_each(|group| west.commit(group, "orders", 4));
+    assert_eq!(work(&west, 2), 1);
+
+    // After a start the link writes all positions again.
+    west_node.stop();
+    west_node.restart();
+    ["billing", "trial", "later"].iter().for_each(|group| east.commit(group, "orders", 2));
+    becomes(Some(2), || west.committed("later", "orders"));
+    assert_eq!(groups.map(|group| west.committed(group, "orders")), [Some(4); 3]);
+
+    let status = west.says("link status", "group `workers` has moved here");
+    assert!(!status.contains("`later`"), "{status}");
+    west.says("link hand-back east --groups trial", "TOPIC");
+    assert_eq!(west.committed("trial", "orders"), Some(2));
+
+    let plan = west.run("link promote east --quiet 0s");
+    assert!(plan.contains("group `billing` keeps its position 4") && !plan.contains("`idle`"), "{plan}");
+    assert_eq!(groups.map(|group| west.committed(group, "orders")), [Some(4), Some(2), Some(4)]);
+    assert_eq!(work(&west, 4), 3);
+}
