@@ -53,6 +53,8 @@ pub(crate) enum LinkFault {
     UnaskedFailover,
     /// A link forgets that a promoted topic was deleted.
     ForgottenDeletion,
+    /// A link takes its source to keep tombstones for ever.
+    LastingTombstones,
 }
 
 impl LinkFault {
@@ -73,6 +75,7 @@ impl LinkFault {
             Self::NothingSetAside | Self::GroupsStayAhead | Self::FencingRehearsal | Self::UnaskedFailover => {
                 Opening::Rehearsal
             }
+            Self::LastingTombstones => Opening::Tombstone,
             Self::UnfencedOldSite => Opening::Outage,
             Self::ForgottenDeletion => Opening::Reset,
             Self::ForgottenRules => Opening::Revocation,

@@ -373,9 +373,10 @@ fn the_checks_find_planted_bugs_after_a_switch() {
         (LinkFault::FencingRehearsal, "a rehearsal at site 1 has fenced"),
         (LinkFault::UnaskedFailover, "a source that serves, without consent"),
         (LinkFault::ForgottenDeletion, "mirrors the deleted"),
+        (LinkFault::LastingTombstones, "whose tombstone it has missed"),
     ] {
         let plot = Plot { link_bug, twist: Twist::Operator, ..Plot::default() };
-        assert_found(plot, &[Feature::Link, Feature::Transactions], sign);
+        assert_found(plot, &[Feature::Link, Feature::Compaction], sign);
     }
 }
 

@@ -172,7 +172,11 @@ impl SourceCluster for SimSource {
 
         let own = |(key, value): (&String, &String)| (key.clone(), Setting { value: value.clone(), is_own: true });
         let describe = |configs: &BTreeMap<String, String>| -> Settings {
-            defaults.clone().into_iter().chain(configs.iter().map(own)).collect()
+            let mut settings: Settings = defaults.clone().into_iter().chain(configs.iter().map(own)).collect();
+            if self.asker.wire.fault == LinkFault::LastingTombstones {
+                settings.remove("delete.retention.ms");
+            }
+            settings
         };
         let topics = names.iter().filter(|_| resource == Resource::Topic).filter_map(|name| image.topic(name));
         Ok(topics.map(|topic| (topic.name.to_string(), Ok(describe(&topic.configs_with_marks())))).collect())

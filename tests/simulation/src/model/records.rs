@@ -212,7 +212,7 @@ impl Records {
         found.first().map_or(Ok(()), |(offset, ..)| Err(format!("a wrong record at {offset}")))
     }
 
-    fn is_obsolete(&self, batch: &[u8], (offset, key, _): &Record) -> bool {
+    fn is_obsolete(&self, batch: &[u8], (offset, key, value): &Record) -> bool {
         let outcome = |batch: &[u8]| match header(batch) {
             header if header.attributes.is_control() => Some(Marker::Abort),
             header if header.attributes.is_transactional() => {
@@ -224,7 +224,8 @@ impl Records {
             records(later).iter().any(|(at, other, _)| at > offset && other == key)
                 && outcome(later) == Some(Marker::Commit)
         };
-        outcome(batch) == Some(Marker::Abort) || self.within(*offset..i64::MAX).any(replaces)
+        // A tombstone expires.
+        value.is_none() || outcome(batch) == Some(Marker::Abort) || self.within(*offset..i64::MAX).any(replaces)
     }
 
     /// A stable transactional batch has a marker, and is listed as aborted if that marker says so.

@@ -10,12 +10,14 @@
 //! | a promoted topic that is deleted stays deleted | `Moves::check_deleted_stay` |
 //! | success means that everything has moved | `Watch::check_sealed`, `Watch::check_complete` |
 //! | a rewind reaches all that depends on the log | `calm::check_readers`, `calm::check_nothing_lost` |
+//! | a compacted mirror misses no tombstone | `tombstone::play` |
 //! | the site that serves owns its state | `SimEntries::copy` |
 
 mod calm;
 mod commands;
 mod moves;
 mod opening;
+mod tombstone;
 mod watch;
 mod world;
 
@@ -70,7 +72,7 @@ fn source_of(image: &ClusterImage) -> Option<usize> {
 }
 
 fn expression() -> String {
-    format!("{},{SIDE_TOPICS}", TOPICS.join(","))
+    format!("{},{SIDE_TOPICS},{}", TOPICS.join(","), tombstone::TOPIC)
 }
 
 pub(super) fn play(sites: &mut Sites) -> Verdict {

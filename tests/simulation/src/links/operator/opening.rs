@@ -1,10 +1,11 @@
-//! The first commands of a run. They build a situation that random commands reach too seldom, and add no check.
+//! The first commands of a run. They build a situation that random commands reach too seldom, and a few check its outcome.
 
 use thalweg_messages::link::{Follow, LinkRequest, Switch, SwitchKind};
 use thalweg_messages::loss::LossKind;
 use thalweg_model::metadata::{Command, LinkChange};
 
-use super::{NORTH, await_answers, calm, commands, send, world};
+use super::{NORTH, await_answers, calm, commands, send, tombstone, world};
+use crate::draw::Feature;
 use crate::links::sites::Sites;
 use crate::links::{EAST, FAILOVER, LINK, LinkFault, TOPICS, WEST, failback, following, switch};
 use crate::model::Verdict;
@@ -37,10 +38,12 @@ pub(crate) enum Opening {
     Outage,
     /// One topic is promoted, and deleted.
     Reset,
+    /// A standby misses a tombstone of a compacted topic.
+    Tombstone,
 }
 
 impl Opening {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Trouble,
         Self::TroubleInChain,
         Self::PlannedSwitch,
@@ -51,6 +54,7 @@ impl Opening {
         Self::LostCache,
         Self::Outage,
         Self::Reset,
+        Self::Tombstone,
     ];
 
     /// Half of the runs have none.
@@ -117,6 +121,8 @@ impl Opening {
                 sites.wire.isolated.set(Some(WEST));
                 command(sites, WEST, failover)
             }
+            Self::Tombstone if sites.features.has(Feature::Compaction) => tombstone::play(sites),
+            Self::Tombstone => Ok(()),
             Self::Reset => reset_promoted_topic(sites),
             Self::Crossing => {
                 command(sites, WEST, failover)?;
