@@ -43,10 +43,7 @@ pub trait Site: Cluster {
     /// Returns after the commit.
     async fn append(&self, topic: &str, batch: Bytes) -> Result<()>;
     /// Afterwards no transaction of this cluster that was open in these topics can commit.
-    ///
-    /// Returns the partitions of `__consumer_offsets` that have not told which transactions have offsets of these
-    /// topics. If such a one is `given_up`, all transactions with offsets in it are aborted.
-    async fn abort_transactions(&self, topics: &[String], given_up: &[i32]) -> Result<Vec<i32>>;
+    async fn abort_transactions(&self, topics: &[String]) -> Result<()>;
     async fn edit(&self, subject: Subject, edits: &[Edit]) -> Result<()>;
 
     /// Returns when the value is replicated. `None` deletes it.

@@ -1,7 +1,10 @@
 //! After a failover one site takes writes, and a rehearsal changes nothing at the source.
 
+use rdkafka::producer::Producer as _;
+
+use super::site::transact;
 use super::switches::mirrored;
-use super::{Site, becomes, numbers, one};
+use super::{PATIENCE, Site, becomes, numbers, one};
 use crate::{records, wire};
 
 const UNFENCED: &str = "the old site is not fenced";
@@ -88,4 +91,18 @@ fn a_promoted_topic_that_is_deleted_stays_deleted() {
     west.run("link follow east --topics orders");
     west.await_equal(&east, "orders", 0);
     becomes(false, || is_fenced(&east, "orders"));
+}
+
+#[test]
+fn a_rehearsal_that_has_only_aborted_a_transaction_is_undone_without_force() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    let open = east.transactional("open");
+    transact(&open, &["orders"], "open", None).unwrap();
+    west.await_cut();
+
+    west.run("link failover east --rehearsal");
+    west.run("link follow east");
+    open.commit_transaction(PATIENCE).unwrap();
+    west.await_equal(&east, "orders", 0);
 }

@@ -22,7 +22,7 @@ mod pace;
 pub(crate) mod plan;
 pub(crate) mod positions;
 mod switch;
-mod watch;
+pub(crate) mod watch;
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;

@@ -1,7 +1,7 @@
 //! The driver of [`Life`].
 
 use thalweg_messages::link::Stage;
-use thalweg_model::metadata::LinkChange;
+use thalweg_model::metadata::{ClusterLevel, LinkChange};
 use thalweg_service::tasks::unless;
 
 use super::inspect::inspect;
@@ -88,10 +88,14 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
             let unfinished_entries = entries::follow(lead).await;
             Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries).or(unfinished_commits))
         }
-        Action::AbortTransactions { topics, given_up } => {
-            Event::Aborted(run.site.abort_transactions(&topics, &given_up).await?)
+        Action::LowerPositions(ends) => {
+            let returning = view.in_stage(Stage::Returning).into_iter().map(|seen| seen.status.name.clone());
+            let returning: Vec<String> = returning.filter(|name| ends.contains_key(name)).collect();
+            if view.image.level < ClusterLevel::SAFEGUARDS && !returning.is_empty() {
+                run.site.abort_transactions(&returning).await?;
+            }
+            Event::Lowered(positions::lower(&run.site, &view.image, &ends).await?)
         }
-        Action::LowerPositions(ends) => Event::Lowered(positions::lower(&run.site, &view.image, &ends).await?),
         Action::Inspect { is_fenced } => {
             let skipped = run.notes.borrow().skipped.clone();
             Event::Inspected(inspect(control, view, &view.in_stage(Stage::Draining), &skipped, is_fenced).await?)

@@ -1,6 +1,7 @@
 //! Watches the source of promoted topics for writers that were not moved.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use thalweg_client::fetch::FetchedTopic;
@@ -12,7 +13,7 @@ use super::Lead;
 use crate::copy::marker_of;
 use crate::limits::{FETCH_BYTES, WATCH_INTERVAL};
 use crate::remote::LATEST;
-use crate::{Lane as _, Result, Site, SourceCluster as _, Wanted};
+use crate::{Lane as _, Result, Site, SourceCluster, Wanted};
 
 /// Up to this many offsets may be only the aborts of transactions that were open at the promotion.
 const ABORTS_MAX: i64 = 1000;
@@ -61,7 +62,7 @@ async fn find<S: Site>(lead: &Lead<S>) -> Result<BTreeMap<String, i64>> {
         for (index, source_end) in ends.into_iter().enumerate() {
             let end = mirror.partitions.get(index).map_or(0, |partition| partition.end.offset);
             let beyond = source_end.map_or(0, |source_end| source_end - end);
-            if beyond > ABORTS_MAX || beyond > 0 && !has_only_aborts(lead, topic, index, end).await {
+            if beyond > 0 && !has_only_aborts(&lead.control, topic, index, end..end + beyond).await {
                 *stranded.entry(lead.link.mirror_name(&topic.name)).or_default() += beyond;
             }
         }
@@ -69,13 +70,30 @@ async fn find<S: Site>(lead: &Lead<S>) -> Result<BTreeMap<String, i64>> {
     Ok(stranded)
 }
 
-async fn has_only_aborts<S: Site>(lead: &Lead<S>, topic: &metadata::Topic, index: usize, offset: i64) -> bool {
-    let Some((partition, leader)) = topic.partitions.get(index).and_then(|it| Some((it.index, it.leader?))) else {
+/// Whether these offsets have only the markers of aborted transactions, as a switch writes them.
+pub(crate) async fn has_only_aborts(
+    cluster: &impl SourceCluster,
+    topic: &metadata::Topic,
+    index: usize,
+    offsets: Range<i64>,
+) -> bool {
+    let Some(partition) = topic.partitions.get(index) else { return false };
+    let Some(leader) = partition.leader else { return false };
+    if offsets.end - offsets.start > ABORTS_MAX {
         return false;
-    };
-    let wanted = [Wanted { topic: &FetchedTopic::from(topic), partition, offset, leader_epoch: None }];
-    let fetched = lead.control.lane(leader).fetch(&wanted, FETCH_BYTES, Duration::ZERO).await;
+    }
+
+    let topic = FetchedTopic::from(topic);
+    let wanted = [Wanted { topic: &topic, partition: partition.index, offset: offsets.start, leader_epoch: None }];
+    let fetched = cluster.lane(leader).fetch(&wanted, FETCH_BYTES, Duration::ZERO).await;
     let Some(part) = fetched.ok().and_then(|mut parts| parts.pop()) else { return false };
-    let mut found = batches(&part.records);
-    !part.records.is_empty() && found.all(|batch| batch.is_ok_and(|batch| marker_of(&batch) == Some(Marker::Abort)))
+
+    let mut read_end = offsets.start;
+    for batch in batches(&part.records) {
+        match batch {
+            Ok(batch) if marker_of(&batch) == Some(Marker::Abort) => read_end = batch.header.next_offset().0,
+            _ => return false,
+        }
+    }
+    read_end >= offsets.end
 }

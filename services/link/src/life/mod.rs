@@ -23,7 +23,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_messages::link::{Cut, CutKind, End, LinkState, MetadataVersion, Problem, Stage};
-use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, LinkChange};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
@@ -54,9 +53,8 @@ pub(crate) enum Action {
     ChooseCut,
     /// Copy the source's last positions and rules for the sealed mirrors. `Carried`.
     CarryRest,
-    /// See [`crate::Site::abort_transactions`]. `Aborted`.
-    AbortTransactions { topics: Vec<String>, given_up: Vec<i32> },
-    /// Below cluster level 7, move every group's position back that lies beyond these ends. `Lowered`.
+    /// Below cluster level 7, which has no forks: move every group's position back that lies beyond these ends, and end
+    /// the transactions of the returning mirrors. `Lowered`.
     LowerPositions(Ends),
     /// Look at the source's topics of the draining mirrors. `Inspected`.
     Inspect { is_fenced: bool },
@@ -72,8 +70,6 @@ pub(crate) enum Event {
     Done,
     Failed(Error),
     Cut(Option<Rc<Cut>>),
-    /// With the silent group coordinators.
-    Aborted(Vec<i32>),
     /// With the first group or rule that a repetition may still copy.
     Carried(Option<String>),
     /// With a group for each topic in which it may have read removed records, and still has members.
@@ -101,7 +97,6 @@ enum Step {
     Submit,
     ChooseCut,
     LowerCut,
-    AbortReturning,
     LowerReturning,
     CarryRest,
     Inspect,
@@ -119,8 +114,6 @@ pub(crate) struct Life {
     drain: Drain,
     /// The first round in which a phase has waited for something that it can do without.
     waiting_since: BTreeMap<Phase, Instant>,
-    /// The round from which each group coordinator has not answered a failback.
-    silent_since: BTreeMap<i32, Instant>,
     /// The reason why each phase is not finished.
     waits: BTreeMap<Phase, String>,
     /// The obstacle that has ended the last promotion, and the time of that.
@@ -166,7 +159,6 @@ impl Life {
                 None => Some(promote_cut(view)),
             },
             (Step::LowerCut, Event::Failed(_)) if self.has_waited(phase, view.now) => Some(promote_cut(view)),
-            (Step::AbortReturning, Event::Aborted(silent)) => self.follow_aborted(view, &silent),
             (Step::LowerReturning, Event::Lowered(readers)) => self.follow_returned(view, &readers),
             (Step::CarryRest, Event::Carried(None)) => Some(promote_sealed(view)),
             (Step::CarryRest, Event::Carried(Some(missing))) => match self.has_waited(phase, view.now) {
@@ -231,9 +223,6 @@ impl Life {
         if phase == Phase::Draining {
             self.drain.follow(&mirrors);
         }
-        if phase == Phase::Returning && mirrors.is_empty() {
-            self.silent_since.clear();
-        }
         if mirrors.is_empty() {
             self.waits.remove(&phase);
             self.waiting_since.remove(&phase);
@@ -250,10 +239,8 @@ impl Life {
             }
             Phase::Returning => {
                 self.note_unfinished(phase, &mirrors);
-                let topics = mirrors.iter().map(|seen| seen.status.name.clone()).collect();
-                let given_up = self.given_up(view.now);
                 let has_finished = !finished(view, Stage::Returning).is_empty();
-                has_finished.then_some((Step::AbortReturning, Action::AbortTransactions { topics, given_up }))
+                has_finished.then(|| lower_returning(view))
             }
             // All move together, because a later failover would rewind the rest to a cut.
             Phase::Sealed if self.note_unfinished(phase, &mirrors) && !self.has_waited(phase, view.now) => None,
@@ -286,24 +273,6 @@ impl Life {
         };
         self.waits.insert(phase, format!("for {name}-{}: {state}", partition.partition));
         true
-    }
-
-    /// The group coordinators that have been silent for longer than an election takes.
-    fn given_up(&self, now: Instant) -> Vec<i32> {
-        let lasting = self.silent_since.iter().filter(|(_, since)| now >= **since + SWITCH_PATIENCE);
-        lasting.map(|(index, _)| *index).collect()
-    }
-
-    /// To do without a group coordinator aborts other applications' transactions too, so each gets its own time.
-    fn follow_aborted(&mut self, view: &View, silent: &[i32]) -> Next {
-        let since = |index: &i32| self.silent_since.get(index).copied().unwrap_or(view.now);
-        self.silent_since = silent.iter().map(|index| (*index, since(index))).collect();
-
-        let given_up = self.given_up(view.now);
-        match silent.iter().find(|index| !given_up.contains(index)) {
-            Some(index) => self.wait(Phase::Returning, format!("for the leader of {OFFSETS_TOPIC}-{index}")),
-            None => Some(lower_returning(view)),
-        }
     }
 
     /// The members of a group would skip the records that take the removed ones' offsets.

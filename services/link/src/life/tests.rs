@@ -240,27 +240,3 @@ fn a_failover_goes_on_without_a_topic_that_has_no_leader() {
     let [(_, wait), ..] = life.notes(standby.now);
     assert_eq!(wait.as_deref(), Some("for b-0: it has no leader"));
 }
-
-#[test]
-fn a_failback_gives_up_only_a_group_coordinator_that_stays_silent() {
-    let mut standby = Standby::new(&["a"], 5);
-    standby.enter(Stage::Following, Stage::Returning);
-    let mut life = Life::default();
-    let mut round = |silent: &[i32]| {
-        standby.now += SWITCH_PATIENCE;
-        let mut lost = Vec::new();
-        standby.round(&mut life, &mut |action| match action {
-            Action::AbortTransactions { given_up, .. } => {
-                lost.extend(given_up.iter().copied().filter(|index| silent.contains(index)));
-                Event::Aborted(silent.to_vec())
-            }
-            _ => Event::Lowered(BTreeMap::new()),
-        });
-        (lost, standby.stage("a"))
-    };
-
-    assert_eq!(round(&[0]), (vec![], Stage::Returning));
-    assert_eq!(round(&[1]), (vec![], Stage::Returning));
-    assert_eq!(round(&[0]), (vec![], Stage::Returning), "it has answered meanwhile");
-    assert_eq!(round(&[0]), (vec![0], Stage::Following));
-}

@@ -178,8 +178,8 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
         forget(site, &replaced).await;
     }
 
-    // The link does the same before it copies, but a commit must fail from the end of this request on.
-    let _ = site.abort_transactions(&names, &[]).await;
+    // The fork does the same after the rewind, but a commit must fail from the end of this request on.
+    let _ = site.abort_transactions(&names).await;
     Returns::check_complete(&failed).map(|()| plan)
 }
 

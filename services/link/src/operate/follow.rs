@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
-use thalweg_messages::link::{End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, Role, Stage, Stop};
+use thalweg_messages::link::{
+    End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, PlannedTopic, Role, Stage, Stop,
+};
 use thalweg_messages::loss::{LossKind, Losses};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, MovedBy, Topic};
 use thalweg_model::selection::Selection;
@@ -20,7 +22,8 @@ use crate::lead::entries;
 use crate::lead::missing::{Listing, Missing};
 use crate::lead::plan::{self, Skip};
 use crate::lead::positions::Moved;
-use crate::{Error, Record, Result, Site, remote};
+use crate::lead::watch::has_only_aborts;
+use crate::{Error, Record, Result, Site, SourceCluster as _, remote};
 
 pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let image = site.image();
@@ -81,7 +84,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let moved = Moved::find(site, &before, &|topic| names.iter().any(|name| name == topic)).await;
     plan.notes.extend(moved.handed_back());
 
-    let findings = find_losses(&image, &plan, losses);
+    let findings = find_losses(site, &image, &plan, losses).await;
     plan.losses = findings.all();
     if request.is_dry {
         return Ok(plan);
@@ -124,24 +127,39 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
         forget(site, &before).await;
     }
 
-    // The link does the same before it copies, but a commit must fail from the end of this request on.
-    let _ = site.abort_transactions(&names, &[]).await;
+    // The fork does the same after the rewind, but a commit must fail from the end of this request on.
+    let _ = site.abort_transactions(&names).await;
     missing.create(site, &link).await?;
     Returns::check_complete(&failed).map(|()| plan)
 }
 
 /// Adds the losses of the plan's rewinds to the `known` ones.
-fn find_losses(image: &ClusterImage, plan: &Plan, known: Losses) -> Findings {
+async fn find_losses(site: &impl Site, image: &ClusterImage, plan: &Plan, known: Losses) -> Findings {
     let mut findings = Findings { others: known, ..Findings::default() };
     for planned in plan.topics.iter().filter(|planned| !planned.beyond.is_empty()) {
         // To remove a mirror's records that its source has lost is the command's purpose.
-        if image.topic(&planned.name).is_some_and(|topic| topic.active_mirror().is_none()) {
+        let is_writable = image.topic(&planned.name).is_some_and(|topic| topic.active_mirror().is_none());
+        if is_writable && has_own_records(site, planned).await {
             let offsets = planned.beyond.iter().map(|(_, fork, end)| end.abs_diff(*fork)).sum();
             let detail = "it takes writes here, and has records that the source lacks; --force sets them aside";
             findings.forcible.push(of_topic(LossKind::RemovedRecords, &planned.name, detail).of_records(offsets));
         }
     }
     findings
+}
+
+/// False if only the abort markers of a failover follow the forks.
+async fn has_own_records(site: &impl Site, planned: &PlannedTopic) -> bool {
+    let own = site.own();
+    let described = own.topics(Some(&[planned.name.as_str()])).await.unwrap_or_default();
+    let Some(topic) = described.first() else { return true };
+
+    for (index, fork, end) in &planned.beyond {
+        if !has_only_aborts(&own, topic, *index as usize, *fork..*end).await {
+            return true;
+        }
+    }
+    false
 }
 
 /// By a promotion, as opposed to a failover.

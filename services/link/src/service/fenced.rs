@@ -62,16 +62,16 @@ async fn await_fence(site: &Local, mut seen: Arc<ClusterImage>) {
 }
 
 async fn abort(site: &Local, image: &ClusterImage, sightings: &Sightings) -> Result<()> {
-    let is_fenced = |name: &str, _| {
+    let is_fenced = |name: &str| {
         let fence = image.topic(name).and_then(|topic| topic.fence.as_ref());
         fence.and_then(|fence| sightings.get(&fence.at_ms)).is_some_and(|seen| site.now() >= *seen + GRACE)
     };
     abort_on(site, site.node(), &is_fenced, &[]).await
 }
 
-/// Includes those that have only offsets of these topics. Fails if a transaction coordinator has no leader, because its
+/// Includes those that have only offsets of these topics. Fails if a coordinator has no leader, because its
 /// transactions are then unknown.
-pub(super) async fn abort_everywhere(site: &Local, topics: &[String], given_up: &[i32]) -> Result<Vec<i32>> {
+pub(super) async fn abort_everywhere(site: &Local, topics: &[String]) -> Result<()> {
     let image = site.image();
     let up = site.members().await.up;
     let mut leaders = BTreeSet::new();
@@ -87,21 +87,18 @@ pub(super) async fn abort_everywhere(site: &Local, topics: &[String], given_up: 
     topics.sort();
     let step = CutStep::Read { topics: topics.clone(), groups: Some(NO_GROUP.to_owned()) };
     let findings = ask(site, &image, &up, step).await;
-    let silent = partitions(&image, OFFSETS_TOPIC).zip(0..).filter(|(info, _)| findings.leader(info).is_none());
-    let silent: Vec<i32> = silent.map(|(_, index)| index).collect();
+    if let Some(index) = partitions(&image, OFFSETS_TOPIC).position(|info| findings.leader(info).is_none()) {
+        outcome = Err(Error::Unavailable(format!("for the leader of {OFFSETS_TOPIC}-{index}")));
+    }
 
-    // A transaction that has written to a lost group coordinator may have such offsets.
-    let is_lost = |index: i32| silent.contains(&index) && given_up.contains(&index);
-    let is_affected =
-        |name: &str, index| topics.iter().any(|topic| topic == name) || name == OFFSETS_TOPIC && is_lost(index);
-
+    let is_affected = |name: &str| topics.iter().any(|topic| topic == name);
     for node in leaders {
         outcome = outcome.and(abort_on(site, node, &is_affected, &findings.rest.staging).await);
     }
-    outcome.map(|()| silent)
+    outcome
 }
 
-async fn abort_on(site: &Local, node: i32, is_partition: &dyn Fn(&str, i32) -> bool, producers: &[i64]) -> Result<()> {
+async fn abort_on(site: &Local, node: i32, is_topic: &dyn Fn(&str) -> bool, producers: &[i64]) -> Result<()> {
     let mut client = site.cluster.client().await?;
     let request = ListTransactionsRequest::default().with_state_filters(vec![text("Ongoing")]).with_duration_filter(-1);
     let response = client.call_loaded(node, &request, |response| response.error_code).await?;
@@ -109,11 +106,8 @@ async fn abort_on(site: &Local, node: i32, is_partition: &dyn Fn(&str, i32) -> b
 
     for listed in response.transaction_states {
         let described = transactions::describe(&mut client, &listed.transactional_id).await?;
-        let is_affected = described
-            .topics
-            .iter()
-            .any(|topic| topic.partitions.iter().any(|index| is_partition(&topic.topic, *index)))
-            || producers.contains(&described.producer_id.0);
+        let is_affected =
+            described.topics.iter().any(|topic| is_topic(&topic.topic)) || producers.contains(&described.producer_id.0);
         if described.transaction_state.as_str() == "Ongoing" && is_affected {
             transactions::abort(&mut client, &described).await?;
         }

@@ -178,8 +178,8 @@ impl Site for Local {
         self.cluster.append(topic, 0, batch).await.map(drop)
     }
 
-    async fn abort_transactions(&self, topics: &[String], given_up: &[i32]) -> Result<Vec<i32>> {
-        fenced::abort_everywhere(self, topics, given_up).await
+    async fn abort_transactions(&self, topics: &[String]) -> Result<()> {
+        fenced::abort_everywhere(self, topics).await
     }
 
     async fn edit(&self, subject: Subject, edits: &[Edit]) -> Result<()> {

@@ -370,11 +370,11 @@ impl Site for SimSite {
         self.produce(topic, batch).await
     }
 
-    async fn abort_transactions(&self, topics: &[String], _: &[i32]) -> Result<Vec<i32>> {
+    async fn abort_transactions(&self, topics: &[String]) -> Result<()> {
         for id in application_ids(self.site) {
             self.abort(id, topics.to_vec()).await?;
         }
-        Ok(Vec::new())
+        Ok(())
     }
 
     async fn edit(&self, subject: Subject, edits: &[Edit]) -> Result<()> {

@@ -9,7 +9,7 @@ use thalweg_text::escape::printable;
 use thalweg_text::rate;
 use thalweg_tools_base::consent::{Accept, render};
 
-use super::{ask, connect, lines, status, unexpected};
+use super::{FORKS_HINT, ask, connect, lines, status, unexpected};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -222,7 +222,7 @@ pub(super) fn fail_back(
         is_dry: *dry_run,
     };
     let done = format!(
-        "the old site now mirrors this cluster; to move the clients back: thalweg -b {} link promote {name}",
+        "{FORKS_HINT} at the old site\nthe old site now mirrors this cluster; to move the clients back: thalweg -b {} link promote {name}",
         printable(&old_site)
     );
     show(global, &mut cluster, request, (!dry_run).then_some(done))
@@ -239,7 +239,8 @@ pub(super) fn follow(global: &Global, arguments: &Follow) -> Result<(), Failure>
         accept: accept.consent(),
         is_dry: *dry_run,
     });
-    let done = format!("this cluster follows its source; `thalweg link status {name}` shows the progress");
+    let done =
+        format!("{FORKS_HINT}\nthis cluster follows its source; `thalweg link status {name}` shows the progress");
     show(global, &mut connect(global)?, request, (!dry_run).then_some(done))
 }
 

@@ -20,6 +20,9 @@ use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::count;
 
+/// Follows each command that begins another history.
+const FORKS_HINT: &str =
+    "for positions that applications keep outside the cluster, `thalweg topic describe` shows the forks";
 /// A node may wait for the other cluster before it answers.
 const ANSWER_TIME_MIN: Duration = Duration::from_secs(90);
 

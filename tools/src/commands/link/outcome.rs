@@ -11,7 +11,7 @@ use thalweg_messages::link::{
 use thalweg_messages::loss::Losses;
 use thalweg_tools_base::consent::render;
 
-use super::{lines, status, time};
+use super::{FORKS_HINT, lines, status, time};
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, count, or_dash};
@@ -104,7 +104,7 @@ impl Switched {
             SwitchKind::Failover { .. } if self.was_finished => {
                 ("found", vec!["every mirror was promoted before this command".to_owned()])
             }
-            SwitchKind::Failover { .. } => ("failed over", self.ages()),
+            SwitchKind::Failover { .. } => ("failed over", [self.ages(), vec![FORKS_HINT.to_owned()]].concat()),
         };
         remarks.extend(self.set_aside.iter().map(|(topic, records)| {
             format!("`{topic}` has {} from this or an earlier switch", count(records.unsigned_abs(), "record"))

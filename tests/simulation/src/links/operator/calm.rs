@@ -16,6 +16,8 @@ use crate::seen::Count;
 
 /// Enough for each link to compare its rules, and to note what it has written.
 const RULES_ROUNDS: usize = 60;
+/// Enough for elections at both sites, and for several attempts.
+const FENCE_ROUNDS_MAX: usize = 600;
 
 pub(super) fn check(sites: &mut Sites) -> Verdict {
     sites.wire.isolated.set(None);
@@ -39,7 +41,7 @@ pub(super) fn check(sites: &mut Sites) -> Verdict {
 }
 
 fn check_old_sites(sites: &mut Sites) -> Verdict {
-    sites.until("the old site takes writes after a failover", |sites| {
+    sites.within(FENCE_ROUNDS_MAX, "the old site takes writes after a failover", &mut |sites| {
         sites.watch.as_ref().unwrap().unfenced_original().is_none()
     })
 }
