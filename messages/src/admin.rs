@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
 use crate::link::{LinkReply, LinkRequest};
+use crate::quarantine::{QuarantineReply, QuarantineRequest};
 use crate::relay::{Relay, Relayed};
 use crate::remote::{StoreReply, StoreRequest};
 use crate::spared::{SparedItem, SparedRequest};
@@ -120,6 +121,8 @@ pub enum AdminRequest {
     /// Only between the nodes' HTTP proxies.
     Relay(Box<Relay>),
     Spared(SparedRequest),
+    /// Concerns the node that answers.
+    Quarantine(QuarantineRequest),
     /// Deletes `_schemas`, which DeleteTopics refuses.
     DeleteSchemas,
 }
@@ -147,6 +150,7 @@ pub enum AdminReply {
     Store(Box<StoreReply>),
     Relayed(Relayed),
     Spared(Vec<SparedItem>),
+    Quarantine(QuarantineReply),
     /// Kafka's error code, and the reason.
     Refused {
         code: i16,
@@ -257,6 +261,19 @@ pub struct LeftReplica {
     /// The state is [`LeftState::Down`], but the node runs, and may still report a log.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_awaited: bool,
+    /// Present if the node has less than a whole log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remains: Option<Remains>,
+}
+
+/// What is left of a replica that may lack records which it has acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Remains {
+    /// Its node has found missing or older files.
+    OutdatedLog,
+    /// The segments of a lost log, or an offered entry of the quarantine.
+    Segments,
 }
 
 /// The condition of a [`LeftReplica`].

@@ -43,6 +43,7 @@ pub const ACTIONS: &[&str] = &[
     "group.delete", "group.set_offsets", "group.delete_offsets", "group.remove_member",
     "group.initialize_state", "group.write_state", "group.delete_state",
     "partition.reassign", "partition.move", "partition.elect", "partition.recover", "partition.release",
+    "quarantine.read", "quarantine.offer", "quarantine.delete",
     "transaction.abort", "transaction.commit",
     "cluster.set_feature", "cluster.rebalance", "cluster.recover_metadata",
     "node.start", "node.stop", "node.join", "node.set_state", "node.unregister", "node.add_voter", "node.remove_voter",

@@ -9,6 +9,7 @@ pub mod imported_keys;
 pub mod link;
 pub mod loss;
 pub mod pattern;
+pub mod quarantine;
 pub mod relay;
 pub mod remote;
 pub mod spared;

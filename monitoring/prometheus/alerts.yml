@@ -112,6 +112,14 @@ groups:
           summary: Node {{ $labels.instance }} has a full drive and accepts no records.
           runbook: monitoring/runbooks.md#thalwegdrivefull
 
+      - alert: ThalwegQuarantineFillsDrive
+        expr: thalweg_quarantine_bytes > 0 and max without (core) (thalweg_disk_full) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} has no room for replicas, and {{ $value | humanize1024 }}B in its quarantine.
+          runbook: monitoring/runbooks.md#thalwegquarantinefillsdrive
+
       - alert: ThalwegDriveSpaceLow
         expr: dir:thalweg_drive_used:ratio > 0.85
         for: 5m

@@ -11,6 +11,7 @@ mod event;
 pub mod io;
 pub mod log;
 pub mod object;
+pub mod quarantine;
 mod rope;
 pub mod store;
 mod stride;

@@ -3,7 +3,6 @@
 //! This file defines the store's state and its basic operations. Each other flow has its own file in `store/`.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -60,9 +59,8 @@ pub use self::open::RecoveredGroup;
 pub use self::open::listings::Listings;
 pub use self::owners::Owners;
 pub use self::rehome::{Lost, cores_on_full_drive, missing_cores, rehome};
-pub use self::returned::{forget_returned, put_aside, want_returned, with_returned};
+pub use self::returned::{forget_returned, keep_returned, put_aside, want_returned, with_returned};
 pub use self::scrub::ScrubBudget;
-pub use self::set_aside::Aside;
 pub use self::unlogged::{Urgency, WRITE_DELAY_MAX_MS};
 
 use self::compaction::Compactor;
@@ -222,8 +220,6 @@ struct Inner {
     moving: Gate,
     /// Moves that the last shutdown or crash interrupted, until they are resumed.
     unfinished_moves: RefCell<Vec<UnfinishedMove>>,
-    /// The ids of the topics that may have marked strays. Other topics create their logs without a search.
-    marked_topics: RefCell<BTreeSet<[u8; 16]>>,
 }
 
 /// The bytes appended between two checks of the write-ahead log's usage.
@@ -443,9 +439,9 @@ impl Store {
         assert!(self.log(group).is_none() && !self.inner.parked.borrow().contains_key(&group), "group {group} exists");
         // A deleted topic of the same name may still have its directory here.
         self.finish_removals().await?;
-        self.give_up_strays(&descriptor).await?;
+        self.withdraw_offers(descriptor.dir.file_name().unwrap_or_default()).await?;
         let dir = descriptor.dir.clone();
-        let user = deleter::PathUser { group, topic_id: descriptor.topic_id };
+        let user = deleter::PathUser::new(group, &descriptor);
         self.inner.deleter.remove_stale_directories(&self.inner, &dir, user).await?;
         let created = self.inner.shared.disk.create_dir_all(&dir).await;
         created.map_err(StorageError::io("create", &dir)).inspect_err(|error| self.inner.note_error(error))?;

@@ -8,7 +8,7 @@ pub(crate) use thalweg_tools_base::global::{Global, Source, Sources};
 use crate::commands::access::{acl, quota, role, token, user};
 use crate::commands::{
     apply, audit, cert, cluster, completion, config, consume, debug, drive, elect, group, host, kubernetes, link, log,
-    manual, node, produce, profile, reassign, remote, schema, top, topic, txn,
+    manual, node, produce, profile, quarantine, reassign, remote, schema, top, topic, txn,
 };
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
@@ -118,6 +118,9 @@ pub(crate) enum Command {
     /// Data directories: list them and their replicas, move replicas between them
     #[command(subcommand)]
     Drive(drive::Command),
+    /// Records that recoveries gave up: list, read, offer to a recovery, delete
+    #[command(subcommand)]
+    Quarantine(quarantine::Command),
     /// Transfer leadership to the preferred replicas, or to a chosen node
     Elect(elect::Arguments),
     /// Users and their passwords

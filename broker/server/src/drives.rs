@@ -3,7 +3,7 @@
 
 pub mod encryption;
 mod mounts;
-pub(crate) mod strays;
+pub(crate) mod quarantine;
 pub mod wal_dir;
 pub(crate) mod wal_space;
 

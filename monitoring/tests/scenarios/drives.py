@@ -47,6 +47,10 @@ def filling_drive(site: Site) -> None:
     labels = {"instance": node.instance, "dir": str(drive.data)}
     filling, low = site.alert("DriveFillingUp", **labels), site.alert("DriveSpaceLow", **labels)
     full = site.alert("DriveFull", instance=node.instance)
+    kept = site.alert("QuarantineFillsDrive", instance=node.instance)
+    segment = drive.data / "quarantine/1/gone-0" / f"{0:020}.log"
+    segment.parent.mkdir(parents=True)
+    segment.write_bytes(bytes(100))
     ratio_per_second = 0.003
     began = time.monotonic()
 
@@ -62,8 +66,10 @@ def filling_drive(site: Site) -> None:
     drive.fill_to(0.97)
     low.fires()
     full.fires()
+    kept.fires()
     drive.free()
-    for alert in (filling, low, full):
+    thalweg("quarantine empty --topic gone --execute --accept removed-records")
+    for alert in (filling, low, full, kept):
         alert.ends()
 
 

@@ -20,6 +20,8 @@ pub enum PlantedBug {
     EntriesWithoutTerms,
     /// Recovery takes every reference for confirmed, so a torn direct append is damage.
     ConfirmedReferences,
+    /// The quarantine takes every segment for one that the serving log has.
+    EmptiedQuarantine,
     /// A leader proposes the log start that retention found at an earlier time.
     RememberedCutoffs,
     /// The collector deletes every object that the present state does not name, whoever else writes to its folder.

@@ -1,22 +1,23 @@
 //! A log whose core has forgotten its latest records. Its segments can hold later batches than its state knows of.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use bytes::{Buf as _, Bytes, BytesMut};
+use bytes::Bytes;
 use thalweg_protocol::records::{BatchHeader, BatchView};
 use thalweg_protocol::{KafkaOffset, parse_uuid};
 
 use super::{FileKind, LogDescriptor, LogRef, PartitionLog, file_path, parse_file_name};
 use crate::error::StorageError;
-use crate::io::{BLOCK_SIZE_BYTES, Disk, OpenMode};
+use crate::io::Disk;
+use crate::quarantine::segments::BatchReader;
+use crate::quarantine::{self, Entry};
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 
-/// Ends the name of a file with records that no log could take.
+/// Ends the name of a write-ahead log's file with records that no log could take.
 pub(crate) const LOST_SUFFIX: &str = "lost";
-const READ_BYTES: usize = 256 << 10;
-/// A greater length counts as damage. Requests have at most 100 MiB by default.
-const BATCH_MAX_BYTES: usize = 128 << 20;
+/// The rest of a segment goes to the quarantine in segments of about this size, each of which is in memory once.
+const PIECE_BYTES: usize = 16 << 20;
 
 pub(crate) fn is_lost(file: &Path) -> bool {
     file.extension().is_some_and(|suffix| suffix == LOST_SUFFIX)
@@ -40,7 +41,7 @@ impl PartitionLog {
 
     /// Appends and commits a stored batch, if it is intact and continues the log. Its index may differ from the one that
     /// it had, because segments lack Raft's own entries.
-    fn adopt_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
+    pub(crate) fn adopt_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
         assert!(self.descriptor.has_forgotten(), "group {}: other replicas rely on its indexes", self.group);
         if BatchView::first(batch).and_then(|view| view.check_crc()).is_err() {
             return false;
@@ -78,48 +79,64 @@ pub(crate) async fn topic_id_in(disk: &dyn Disk, dir: &Path) -> Option<[u8; 16]>
     text.lines().find_map(|line| parse_uuid(line.strip_prefix("topic_id: ")?))
 }
 
-/// Appends the batches at `position` of a segment in another directory: at most `step_bytes`, or one larger batch.
-/// Returns their size, which is zero if no intact batch there continues the log.
-pub(crate) async fn read_step(
-    log: &LogRef,
-    path: &Path,
-    position: u64,
-    step_bytes: usize,
-) -> Result<u64, StorageError> {
-    let disk = Rc::clone(&log.borrow().shared.disk);
-    let file = disk.open(path, OpenMode::default()).await.map_err(StorageError::io("open", path))?;
-    let head = file.read_at(position, BLOCK_SIZE_BYTES).await.map_err(StorageError::io("read", path))?;
-    let Ok(first) = BatchHeader::parse(&head) else { return Ok(0) };
-
-    let granted_bytes = step_bytes.max(first.size_bytes().min(BATCH_MAX_BYTES));
-    let mut left_bytes = granted_bytes;
-    read_segment(disk.as_ref(), log, path, position, Term::ZERO, &mut left_bytes).await?;
-    Ok((granted_bytes - left_bytes) as u64)
-}
-
-/// Appends the batches that follow the log's end in its segments, within the budget. Segments that remain after the end
-/// get another name, because the next flush would delete them.
+/// Appends the batches that follow the log's end in its segments, within the budget. The others move into the
+/// quarantine, because the next flush would delete them.
 pub(crate) async fn read_on(log: &LogRef, budget_bytes: &mut usize) -> Result<(), StorageError> {
     if log.borrow().is_on_dead_drive() {
         return Ok(());
     }
     let disk = Rc::clone(&log.borrow().shared.disk);
-    let dir = log.borrow().descriptor.dir.clone();
+    let mut rest = Rest { disk: disk.as_ref(), descriptor: Rc::clone(&log.borrow().descriptor), entry: None };
+    let dir = rest.descriptor.dir.clone();
 
     for base in segments_from_end(disk.as_ref(), log, &dir).await {
         let path = file_path(&dir, base, FileKind::Log);
         let known_bytes = log.borrow().segment_at(base).map(|segment| segment.content.size_bytes);
         if base <= log.borrow().next_offset() {
-            read_segment(disk.as_ref(), log, &path, known_bytes.unwrap_or(0), Term::ZERO, budget_bytes).await?;
+            let mut reader = BatchReader::open(disk.as_ref(), &path, known_bytes.unwrap_or(0)).await?;
+            if let Some(refused) = adopt_from(log, &mut reader, Term::ZERO, budget_bytes).await? {
+                rest.copy(refused, &mut reader).await?;
+            }
         } else {
             assert!(known_bytes.is_none(), "{} starts after the end of its log", path.display());
-            let kept = path.with_extension(format!("log.{LOST_SUFFIX}"));
-            tracing::warn!(file = %kept.display(), "these records do not continue their log, and are kept aside");
-            disk.rename(&path, &kept).await.map_err(StorageError::io("rename", &path))?;
-            disk.sync_dir(&dir).await.map_err(StorageError::sync(&dir))?;
+            quarantine::move_durably(disk.as_ref(), &path, &rest.path_of(base).await?).await?;
         }
     }
     Ok(())
+}
+
+/// The entry of the quarantine for the batches that a log does not take. It is created with its first segment.
+struct Rest<'a> {
+    disk: &'a dyn Disk,
+    descriptor: Rc<LogDescriptor>,
+    entry: Option<Entry>,
+}
+
+impl Rest<'_> {
+    async fn path_of(&mut self, base: KafkaOffset) -> Result<PathBuf, StorageError> {
+        let log_dir = self.descriptor.dir.parent().unwrap_or(&self.descriptor.dir);
+        let entry = match self.entry.take() {
+            Some(entry) => entry,
+            None => quarantine::begin_entry(self.disk, log_dir, &self.descriptor).await?,
+        };
+        Ok(self.entry.insert(entry).segment_path(base))
+    }
+
+    /// Copies `first`, and the batches after it.
+    async fn copy(&mut self, first: (BatchHeader, Bytes), reader: &mut BatchReader) -> Result<(), StorageError> {
+        let mut next = Some(first);
+        while let Some((header, _)) = next {
+            let mut piece = Vec::new();
+            let mut piece_bytes = 0;
+            while let Some((_, batch)) = next.take_if(|_| piece_bytes < PIECE_BYTES) {
+                piece_bytes += batch.len();
+                piece.push(batch);
+                next = reader.next().await?;
+            }
+            quarantine::write(self.disk, &self.path_of(header.base_offset).await?, piece).await?;
+        }
+        Ok(())
+    }
 }
 
 /// Like [`read_on`], in a directory on another drive to which a forgotten move may have taken the log. Changes no file.
@@ -132,7 +149,8 @@ pub(crate) async fn read_on_in(log: &LogRef, dir: &Path, budget_bytes: &mut usiz
         if base > log.borrow().next_offset() {
             break;
         }
-        read_segment(disk.as_ref(), log, &file_path(dir, base, FileKind::Log), 0, term_min, budget_bytes).await?;
+        let mut reader = BatchReader::open(disk.as_ref(), &file_path(dir, base, FileKind::Log), 0).await?;
+        adopt_from(log, &mut reader, term_min, budget_bytes).await?;
     }
     Ok(())
 }
@@ -148,38 +166,22 @@ async fn segments_from_end(disk: &dyn Disk, log: &LogRef, dir: &Path) -> Vec<Kaf
     bases.split_off(with_end)
 }
 
-async fn read_segment(
-    disk: &dyn Disk,
+/// Appends the batches that continue the log. Returns the first intact one that it does not take.
+async fn adopt_from(
     log: &LogRef,
-    path: &Path,
-    mut position: u64,
+    reader: &mut BatchReader,
     term_min: Term,
     budget_bytes: &mut usize,
-) -> Result<(), StorageError> {
-    let file = disk.open(path, OpenMode::default()).await.map_err(StorageError::io("open", path))?;
-    let len = file.len().await.map_err(StorageError::io("measure", path))?;
-    let mut unread = BytesMut::new();
-
-    loop {
-        let header = BatchHeader::parse(&unread).ok();
-        match header.and_then(|header| Some((header, unread.get(..header.size_bytes())?))) {
-            _ if header.is_some_and(|header| header.size_bytes() > *budget_bytes) => return Ok(()),
-            Some((header, batch)) => {
-                let mut log = log.borrow_mut();
-                if header.base_offset >= log.next_offset() {
-                    if Term::from(header.leader_epoch) < term_min || !log.adopt_batch(&header, batch) {
-                        return Ok(());
-                    }
-                    *budget_bytes -= batch.len();
-                }
-                unread.advance(header.size_bytes());
-            }
-            None if position >= len || header.is_none() && unread.len() >= BLOCK_SIZE_BYTES => return Ok(()),
-            None => {
-                let more = file.read_at(position, READ_BYTES).await.map_err(StorageError::io("read", path))?;
-                unread.extend_from_slice(&more);
-                position += READ_BYTES as u64;
-            }
+) -> Result<Option<(BatchHeader, Bytes)>, StorageError> {
+    while let Some((header, batch)) = reader.next().await? {
+        if header.base_offset < log.borrow().next_offset() {
+            continue;
         }
+        let is_wanted = batch.len() <= *budget_bytes && Term::from(header.leader_epoch) >= term_min;
+        if !is_wanted || !log.borrow_mut().adopt_batch(&header, &batch) {
+            return Ok(Some((header, batch)));
+        }
+        *budget_bytes -= batch.len();
     }
+    Ok(None)
 }

@@ -11,14 +11,14 @@ use thalweg_protocol::KafkaOffset;
 use super::Inner;
 use super::move_log::{FUTURE_SUFFIX, UnfinishedMove};
 use super::open::listings::{Listing, Listings};
-use super::set_aside::{FencedDir, kept_name, rescue};
+use super::set_aside::{keep_if_marked, rescue};
 use crate::Stride;
 use crate::error::StorageError;
 use crate::event::Gate;
 use crate::io::Disk;
-use crate::log::{FileKind, LogRef, SNAPSHOT_SUFFIX, cleaned_path, deleted_path, file_name, remove_dir};
+use crate::log::{FileKind, LogDescriptor, LogRef, SNAPSHOT_SUFFIX, cleaned_path, deleted_path, file_name, remove_dir};
 use crate::time::after;
-use crate::types::{GroupId, WalSequence};
+use crate::types::{GroupId, Incarnation, WalSequence};
 use crate::wal::WalRecord;
 
 mod gradual;
@@ -39,8 +39,6 @@ pub(super) struct Deleter {
     /// The directories that moved replicas have left. Each goes after a checkpoint, or else with its replica.
     vacated: RefCell<BTreeMap<GroupId, PathBuf>>,
     doomed: RefCell<Vec<Doomed>>,
-    /// Those that this core has made. The first core also has those from before the start.
-    pub(super) fenced: RefCell<Vec<FencedDir>>,
     gate: Gate,
 }
 
@@ -57,12 +55,18 @@ struct Doomed {
 pub(super) struct PathUser {
     pub(super) group: GroupId,
     pub(super) topic_id: [u8; 16],
+    /// Another directory of its partition may belong to an earlier incarnation, and have records that this one lacks.
+    pub(super) is_recovered: bool,
 }
 
 impl PathUser {
+    pub(super) fn new(group: GroupId, descriptor: &LogDescriptor) -> Self {
+        Self { group, topic_id: descriptor.topic_id, is_recovered: descriptor.incarnation > Incarnation::ZERO }
+    }
+
     fn of(log: &LogRef) -> Self {
         let log = log.borrow();
-        Self { group: log.group(), topic_id: log.descriptor().topic_id }
+        Self::new(log.group(), log.descriptor())
     }
 }
 
@@ -142,11 +146,7 @@ impl Deleter {
             return Ok(());
         }
         let disk = inner.shared.disk.as_ref();
-        if let Some(kept) = kept_name(disk, &dir, group).await? {
-            disk.rename(&dir, &kept).await.map_err(StorageError::io("rename", &dir))?;
-            self.renamed_in.borrow_mut().extend(dir.parent().map(Path::to_path_buf));
-            self.fenced.borrow_mut().extend(FencedDir::parse(&kept));
-        } else {
+        if !keep_if_marked(disk, &dir, group).await? {
             let to = dir.with_file_name(name_aside(&dir, group, "delete"));
             // An earlier removal of the same group may have left a directory with this name.
             remove_dir(disk, &to).await?;
@@ -299,7 +299,8 @@ impl Deleter {
 
     /// The caller holds the gate.
     async fn discard_vacated(&self, inner: &Inner, log: &LogRef) -> Result<(), StorageError> {
-        let user = PathUser::of(log);
+        // The move has copied this very log.
+        let user = PathUser { is_recovered: false, ..PathUser::of(log) };
         let vacated = self.vacated.borrow().get(&user.group).cloned();
         if let Some(dir) = vacated.filter(|dir| *dir != log.borrow().descriptor().dir) {
             self.discard(inner, &dir, user).await?;
@@ -308,10 +309,10 @@ impl Deleter {
         Ok(())
     }
 
-    /// Renames an unused directory, and schedules its removal, unless it becomes a stray. The caller holds the gate.
+    /// Renames an unused directory, and schedules its removal, unless the quarantine takes it. The caller holds the gate.
     async fn discard(&self, inner: &Inner, dir: &Path, user: PathUser) -> Result<(), StorageError> {
         let (disk, to) = (inner.shared.disk.as_ref(), dir.with_file_name(name_aside(dir, user.group, "delete")));
-        if !rescue(disk, dir, user.topic_id).await? {
+        if !rescue(disk, dir, user).await? {
             return Ok(());
         }
         let mut renamed = is_done(disk.rename(dir, &to).await);
@@ -344,7 +345,7 @@ impl Deleter {
     }
 
     /// Schedules the removal of directories that were renamed before the last stop, and of unfinished copies, whose
-    /// moves restart. Also finds the `-fenced` directories.
+    /// moves restart.
     pub(super) async fn find_leftovers(&self, inner: &Inner, listings: Listings) -> Result<(), StorageError> {
         self.listings.set(listings.clone());
         for log_dir in &inner.config.log_dirs {
@@ -359,8 +360,6 @@ impl Deleter {
                 if is_leftover && core == inner.config.core {
                     self.doom(inner, log_dir.join(name), true, 0);
                     inner.unfinished_moves.borrow_mut().extend(unfinished);
-                } else if inner.config.core == 0 {
-                    self.fenced.borrow_mut().extend(FencedDir::parse(&log_dir.join(name)));
                 }
             }
         }

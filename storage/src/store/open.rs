@@ -105,14 +105,12 @@ impl Store {
             moves: Cell::new(0),
             moving: Gate::default(),
             unfinished_moves: RefCell::default(),
-            marked_topics: RefCell::default(),
         };
-        inner.deleter.find_leftovers(&inner, listings.clone()).await?;
+        inner.deleter.find_leftovers(&inner, listings).await?;
         for log in replayed.removed {
             inner.deleter.remove_log(log, WalSequence::ZERO);
         }
         let store = Self { inner: Rc::new(inner) };
-        store.remove_spent_marks(&listings).await?;
         let mut groups = Vec::new();
         let mut stride = Stride::default();
         for log in store.groups().into_iter().filter_map(|group| store.log(group)) {

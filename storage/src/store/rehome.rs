@@ -17,7 +17,7 @@ use super::cores::{
 };
 use super::open::{Replay, Replayed, Scope};
 use super::returned::{forget_taken, take_wanted};
-use super::set_aside::kept_name;
+use super::set_aside::keep_if_marked;
 use super::space::reserve_bytes;
 use super::{Owners, StoreConfig};
 use crate::dirs::{Renames, commit_paths, record_paths, stage_paths};
@@ -122,9 +122,8 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     };
     let places = removed.iter().map(|log| (log.borrow().group(), log.borrow().descriptor().dir.clone()));
     for (group, dir) in places.filter(|(_, dir)| !is_done(dir)) {
-        match kept_name(disk.as_ref(), &dir, group).await? {
-            Some(kept) => disk.rename(&dir, &kept).await.map_err(StorageError::io("rename", &dir))?,
-            None => remove_dir(disk.as_ref(), &dir).await?,
+        if !keep_if_marked(disk.as_ref(), &dir, group).await? {
+            remove_dir(disk.as_ref(), &dir).await?;
         }
         // A directory that has left `log.dirs` may be gone altogether.
         if let Some(parent) = dir.parent().filter(|parent| log_dirs.iter().any(|log_dir| log_dir == parent)) {

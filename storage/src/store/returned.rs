@@ -9,17 +9,20 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use super::cores::{core_named, count_path, find_cores};
+use super::cores::{core_named, count_path, find_cores, names_in};
 use super::open::Scope;
 use super::owners::{self, Owners};
 use super::rehome::{Lost, recover, staging_in};
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::log::{LogRef, remove_dir};
+use crate::quarantine;
 use crate::types::GroupId;
 
 /// The file that lists the groups to adopt, one per line.
 const WANTED: &str = "wanted";
+/// With this file the state is kept afterwards, for the quarantine.
+const KEPT: &str = "kept";
 
 pub(super) fn aside(log_dir: &Path) -> PathBuf {
     log_dir.join("thalweg").join("returned")
@@ -84,13 +87,32 @@ pub async fn want_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], groups: &[G
     Ok(())
 }
 
-/// Deletes the state that was set aside.
+/// Has the state that was set aside kept when it is no longer needed. A recovery may have given up its records.
+///
+/// # Errors
+/// When the disk fails.
+pub async fn keep_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+    for log_dir in log_dirs {
+        quarantine::write(disk.as_ref(), &aside(log_dir).join(KEPT), Vec::new()).await?;
+    }
+    Ok(())
+}
+
+async fn forget(disk: &dyn Disk, log_dir: &Path) -> Result<(), StorageError> {
+    let state = aside(log_dir);
+    if !names_in(disk, &state).await?.iter().any(|name| name == Path::new(KEPT)) {
+        return remove_dir(disk, &state).await;
+    }
+    quarantine::keep_unreplayed(disk, &state).await
+}
+
+/// Deletes the state that was set aside, unless it is to be kept.
 ///
 /// # Errors
 /// When the disk fails.
 pub async fn forget_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
     for log_dir in log_dirs {
-        remove_dir(disk.as_ref(), &aside(log_dir)).await?;
+        forget(disk.as_ref(), log_dir).await?;
     }
     Ok(())
 }
@@ -100,7 +122,7 @@ pub async fn forget_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result
 pub(super) async fn forget_taken(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
     for log_dir in log_dirs {
         if disk.read_file(&aside(log_dir).join(WANTED)).await.is_ok() {
-            remove_dir(disk.as_ref(), &aside(log_dir)).await?;
+            forget(disk.as_ref(), log_dir).await?;
         }
     }
     Ok(())

@@ -1,80 +1,45 @@
-//! Sets aside a replica that must go, but may hold the only copy of some records. Its files get another name.
+//! Moves a replica that must go, but may hold the only copy of some records, into the [`quarantine`].
 //!
 //! **Invariant:** a replica has its directory until its removal is durable. A mark in the directory tells the removal
 //! to keep it, also after a crash.
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use bytes::Bytes;
+use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::records::{BatchHeader, batches};
 
 use super::Store;
-use super::deleter::name_aside;
-use super::losses::orphans::{self, Orphans};
+use super::deleter::{PathUser, name_aside};
 use crate::error::StorageError;
 use crate::io::{Disk, OpenMode};
 use crate::log::forgotten::topic_id_in;
-use crate::log::{FileKind, FlushMode, LogRef, file_path, flush};
-use crate::types::{EntryKind, GroupId, Incarnation};
+use crate::log::{FileKind, FlushMode, LogRef, file_path, flush, read};
+use crate::quarantine;
+use crate::types::{EntryKind, GroupId, RaftIndex};
 
 const MODE: OpenMode = OpenMode { write: true, create_new: false, durable_writes: false };
-/// The file that holds a directory's [`Aside::fate`].
+/// The file that marks a directory for the quarantine. Its content does not matter.
 const MARK: &str = "aside";
+/// The size of the segments that a copied tail gets.
+const PIECE_BYTES: usize = 8 << 20;
 
-/// The reason why a replica is set aside.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Aside {
-    /// Recovered metadata lacks the replica. Its `-stray` directory stays until an operator deletes it.
-    Stray,
-    /// A replica of this incarnation replaces it. Its `-fenced` directory stays until [`Store::delete_fenced`].
-    Fenced(Incarnation),
-}
-
-impl Aside {
-    /// The end of the directory's name.
-    fn fate(self) -> String {
-        match self {
-            Self::Stray => "stray".to_owned(),
-            Self::Fenced(incarnation) => format!("{}-fenced", incarnation.0),
-        }
-    }
-
-    /// A damaged mark means a stray, which nothing deletes.
-    fn of_mark(content: &[u8]) -> Self {
-        let incarnation = str::from_utf8(content).ok().and_then(|fate| fate.strip_suffix("-fenced")?.parse().ok());
-        incarnation.map_or(Self::Stray, |incarnation| Self::Fenced(Incarnation(incarnation)))
-    }
-}
-
-/// A `-fenced` directory.
-pub(super) struct FencedDir {
-    path: PathBuf,
-    group: GroupId,
-    replaced_by: Incarnation,
-}
-
-impl FencedDir {
-    /// Recognises `<topic>-<partition>.<group>-<incarnation>-fenced`.
-    pub(super) fn parse(path: &Path) -> Option<Self> {
-        let (_, suffix) = path.file_name()?.to_str()?.strip_suffix("-fenced")?.rsplit_once('.')?;
-        let (group, incarnation) = (suffix.split_once('-')?.0, suffix.rsplit_once('-')?.1);
-        let group = GroupId(u64::from_str_radix(group, 16).ok()?);
-        Some(Self { path: path.to_path_buf(), group, replaced_by: Incarnation(incarnation.parse().ok()?) })
-    }
-}
-
-/// The name under which a removed replica's directory is kept, or `None` if it is to be deleted.
-pub(super) async fn kept_name(disk: &dyn Disk, dir: &Path, group: GroupId) -> Result<Option<PathBuf>, StorageError> {
+/// Moves a removed replica's directory into the quarantine if it is marked. Returns false if it is to be deleted.
+pub(super) async fn keep_if_marked(disk: &dyn Disk, dir: &Path, group: GroupId) -> Result<bool, StorageError> {
     let mark = dir.join(MARK);
-    let content = match disk.read_file(&mark).await {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-            return Ok(None);
+    match disk.read_file(&mark).await {
+        Ok(_) => quarantine::admit(disk, dir).await,
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(false),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            // Such a directory can only be renamed in place. A start moves it on, once it has its owner again.
+            let kept = dir.with_file_name(name_aside(dir, group, "stray"));
+            tracing::error!(dir = %kept.display(), %error, "this removed replica is kept, because it is unreadable");
+            quarantine::move_durably(disk, dir, &kept).await.map(|()| true)
         }
-        // Such a directory can be renamed, and not deleted.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Bytes::new(),
-        read => read.map_err(StorageError::io("read", &mark))?,
-    };
-    Ok(Some(unused_name(disk, dir, group, Aside::of_mark(&content)).await))
+        Err(error) => Err(StorageError::io("read", &mark)(error)),
+    }
 }
 
 async fn is_missing(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageError> {
@@ -84,108 +49,126 @@ async fn is_missing(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageError> {
     }
 }
 
-/// Makes a stray of an unused directory that is marked, or belongs to another topic: its drive may have been dead while
-/// its replica was set aside. Returns whether anything remains at that path.
-pub(super) async fn rescue(disk: &dyn Disk, dir: &Path, topic_id: [u8; 16]) -> Result<bool, StorageError> {
+/// Moves an unused directory into the quarantine, unless it is an outdated copy of the log that has its name now. Its
+/// drive may have been dead while its replica was set aside. Returns whether anything remains at that path.
+pub(super) async fn rescue(disk: &dyn Disk, dir: &Path, user: PathUser) -> Result<bool, StorageError> {
     let names = match disk.read_dir(dir).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Ok(true),
         names => names.map_err(StorageError::io("list", dir))?,
     };
     let is_marked = names.iter().any(|name| name == Path::new(MARK));
-    if is_marked || topic_id_in(disk, dir).await.is_some_and(|id| id != topic_id) {
-        return Ok(!orphans::set_aside(disk, dir, Orphans::LeftAside).await?);
+    if is_marked || user.is_recovered || topic_id_in(disk, dir).await.is_some_and(|id| id != user.topic_id) {
+        return Ok(!quarantine::admit(disk, dir).await?);
     }
     Ok(true)
 }
 
-/// A group that is set aside repeatedly gets numbered directories.
-async fn unused_name(disk: &dyn Disk, dir: &Path, group: GroupId, reason: Aside) -> PathBuf {
-    let fate = reason.fate();
-    let (mut aside, mut number) = (dir.with_file_name(name_aside(dir, group, &fate)), 1);
-    while disk.read_dir(&aside).await.is_ok() {
-        number += 1;
-        aside = dir.with_file_name(name_aside(dir, group, &format!("{number}-{fate}")));
-    }
-    aside
+/// The batches after the entry `after` that the log has in memory.
+fn batches_in_memory(log: &LogRef, after: RaftIndex) -> Vec<Bytes> {
+    let log = log.borrow();
+    let entries = log.entries_in_memory().filter(|entry| entry.index > after && entry.kind == EntryKind::Batch);
+    entries.filter_map(|entry| Some(log.sendable(entry)?.data)).collect()
 }
 
 impl Store {
-    /// Removes replicas like [`Self::remove`], but keeps their files, which other programs can read. The uncommitted
-    /// batches form a last segment, because the group may have committed them. The caller must have stopped appending.
+    /// Removes replicas like [`Self::remove`]. Their files are in the quarantine after [`Self::finish_removals`], with
+    /// the batches that only the write-ahead log or the checkpoint had. The uncommitted batches form a last segment,
+    /// because the group may have committed them. The caller must have stopped appending.
     ///
-    /// Each replica's result is its directory after [`Self::finish_removals`], or `None` if it has no records or is not
-    /// on this core. After an error, such as a full disk, the replica stays in the store.
-    pub async fn set_aside(&self, replicas: &[(GroupId, Aside)]) -> Vec<Result<Option<PathBuf>, StorageError>> {
+    /// Returns a result for each group. After an error, such as a full disk, the replica stays in the store.
+    pub async fn set_aside(&self, groups: &[GroupId]) -> Vec<Result<(), StorageError>> {
         // The mark must be in the directory that the checkpoint names.
-        let dir_of = |group| Some(self.log(group)?.borrow().descriptor().dir.clone());
-        let dirs: Vec<_> = replicas.iter().map(|(group, _)| dir_of(*group)).collect();
+        let dir_of = |group: &GroupId| Some(self.log(*group)?.borrow().descriptor().dir.clone());
+        let dirs: Vec<_> = groups.iter().map(dir_of).collect();
         // Completing the files overwrites blocks, so a checkpoint must hold the fragments first.
         let checkpointed = self.inner.checkpoint().await;
-        let mut results = Vec::with_capacity(replicas.len());
-        for ((group, reason), dir) in replicas.iter().zip(dirs) {
-            results.push(self.mark_and_remove(*group, dir, *reason, checkpointed.clone()).await);
+        let mut results = Vec::with_capacity(groups.len());
+        for (group, dir) in groups.iter().zip(dirs) {
+            results.push(self.mark_and_remove(*group, dir, checkpointed.clone()).await);
         }
         results
     }
 
-    /// Deletes the `-fenced` directories for which `is_obsolete` holds, given the incarnation that replaces them.
-    pub fn delete_fenced(&self, is_obsolete: impl Fn(GroupId, Incarnation) -> bool) {
-        let deleter = &self.inner.deleter;
-        for dir in deleter.fenced.borrow_mut().extract_if(.., |dir| is_obsolete(dir.group, dir.replaced_by)) {
-            tracing::info!(dir = %dir.path.display(), "deleting the records from before a recovery");
-            deleter.doom(&self.inner, dir.path, true, 0);
+    /// Copies a log's committed local batches from `from` on into the quarantine, before another log replaces it.
+    ///
+    /// # Errors
+    /// When the disk fails or is full. Damage only ends the copy.
+    pub async fn quarantine_tail(&self, log: &LogRef, mut from: KafkaOffset) -> Result<(), StorageError> {
+        let end = log.borrow().committed_offset();
+        let descriptor = Rc::clone(log.borrow().descriptor());
+        if from >= end || log.borrow().is_on_dead_drive() {
+            return Ok(());
         }
+
+        let log_dir = descriptor.dir.parent().unwrap_or(&descriptor.dir);
+        let entry = quarantine::begin_entry(self.disk(), log_dir, &descriptor).await?;
+        while from < end {
+            let piece = match read(log, from, end, PIECE_BYTES).await {
+                Err(error) if error.is_damage() => return Ok(()),
+                found => found?.batches.concat(),
+            };
+            let headers: Vec<BatchHeader> = batches(&piece).map_while(Result::ok).map(|view| view.header).collect();
+            let Some((first, last)) = headers.first().zip(headers.last()) else { return Ok(()) };
+            from = last.next_offset();
+            quarantine::write(self.disk(), &entry.segment_path(first.base_offset), vec![piece.into()]).await?;
+        }
+        Ok(())
     }
 
     async fn mark_and_remove(
         &self,
         group: GroupId,
         dir: Option<PathBuf>,
-        reason: Aside,
         checkpointed: Result<(), StorageError>,
-    ) -> Result<Option<PathBuf>, StorageError> {
-        let Some((log, dir)) = self.log(group).zip(dir) else { return Ok(None) };
-        let check_place = || match log.borrow().descriptor().dir == dir {
-            true => Ok(()),
-            false => {
-                Err(StorageError::io("keep", &dir)(io::Error::other("the replica has moved to another directory")))
-            }
-        };
-        let is_empty = log.borrow().next_offset() == log.borrow().log_start_offset();
-        let disk = &self.inner.shared.disk;
-        // A dead drive keeps its directories.
-        if is_empty || log.borrow().is_on_dead_drive() || is_missing(disk.as_ref(), &dir).await? {
-            check_place()?;
-            self.remove(group);
-            return Ok(None);
-        }
-        checkpointed?;
-        // A damaged log leaves what it has.
-        flush(&log, FlushMode::Shutdown).await.or_else(|error| if error.is_damage() { Ok(()) } else { Err(error) })?;
-        self.write_uncommitted(&log).await?;
-        self.sync_all_files(&dir).await?;
+    ) -> Result<(), StorageError> {
+        let Some((log, dir)) = self.log(group).zip(dir) else { return Ok(()) };
+        let has_records = log.borrow().next_offset() > log.borrow().log_start_offset();
+        let is_on_dead_drive = log.borrow().is_on_dead_drive();
 
-        let (aside, mark) = (unused_name(disk.as_ref(), &dir, group, reason).await, dir.join(MARK));
-        disk.replace_file(&mark, reason.fate().into()).await.map_err(StorageError::io("write", &mark))?;
-        check_place()?;
+        if has_records && (is_on_dead_drive || is_missing(self.disk(), &dir).await?) {
+            // A dead drive keeps its directories.
+            self.save_memory(&log).await?;
+        } else if has_records {
+            checkpointed?;
+            self.complete_and_mark(&log, &dir).await?;
+        }
+
+        if log.borrow().descriptor().dir != dir {
+            return Err(StorageError::io("keep", &dir)(io::Error::other("the replica has moved to another directory")));
+        }
         self.remove(group);
-        Ok(Some(aside))
+        Ok(())
+    }
+
+    async fn complete_and_mark(&self, log: &LogRef, dir: &Path) -> Result<(), StorageError> {
+        match flush(log, FlushMode::Shutdown).await {
+            Err(error) if error.is_damage() => self.save_memory(log).await?,
+            flushed => flushed?,
+        }
+        self.write_uncommitted(log).await?;
+        self.sync_all_files(dir).await?;
+        quarantine::write(self.disk(), &dir.join(MARK), Vec::new()).await
+    }
+
+    /// Makes an entry of the batches that the log's own segments cannot take.
+    async fn save_memory(&self, log: &LogRef) -> Result<(), StorageError> {
+        let batches = batches_in_memory(log, RaftIndex::ZERO);
+        let Some(first) = batches.first().and_then(|batch| BatchHeader::parse(batch).ok()) else { return Ok(()) };
+        let Some(log_dir) = self.log_dirs().first() else { return Ok(()) };
+
+        let descriptor = Rc::clone(log.borrow().descriptor());
+        let entry = quarantine::begin_entry(self.disk(), log_dir, &descriptor).await?;
+        quarantine::write(self.disk(), &entry.segment_path(first.base_offset), batches).await
     }
 
     /// The log must not commit these batches itself: after a crash it is an ordinary replica again.
     async fn write_uncommitted(&self, log: &LogRef) -> Result<(), StorageError> {
-        let (path, batches) = {
-            let log = log.borrow();
-            let entries =
-                log.entries_in_memory().filter(|it| it.index > log.commit_index() && it.kind == EntryKind::Batch);
-            let batches: Vec<Bytes> = entries.filter_map(|entry| Some(log.sendable(entry)?.data)).collect();
-            (file_path(&log.descriptor().dir, log.high_watermark(), FileKind::Log), batches.concat())
-        };
-        if batches.is_empty() {
-            return Ok(());
-        }
-        self.inner.shared.disk.replace_file(&path, batches.into()).await.map_err(StorageError::io("write", &path))
+        let commit = log.borrow().commit_index();
+        let batches = batches_in_memory(log, commit);
+        let Some(first) = batches.first().and_then(|batch| BatchHeader::parse(batch).ok()) else { return Ok(()) };
+        let path = file_path(&log.borrow().descriptor().dir, first.base_offset, FileKind::Log);
+        quarantine::write(self.disk(), &path, batches).await
     }
 
     /// Syncs all files in `dir`, because later checkpoints will not hold their fragments.

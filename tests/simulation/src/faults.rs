@@ -84,7 +84,7 @@ pub(super) enum Fault {
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 46] = [
+const ALL: [Fault; 47] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -120,6 +120,7 @@ const ALL: [Fault; 46] = [
     Fault::MixedGenerations,
     Fault::UnscreenedReplicas,
     Fault::DeletedStrays,
+    Fault::Storage(PlantedBug::EmptiedQuarantine),
     Fault::MissingSnapshots,
     Fault::UnstagedOwners,
     Fault::MajorityReceipts,
@@ -173,6 +174,7 @@ impl Fault {
             Self::TrustedSeats => &["votes as a founder again"],
             Self::MixedGenerations | Self::UnscreenedReplicas => &["hears another line"],
             Self::DeletedStrays => &["deletes the records of a lost line"],
+            Self::Storage(PlantedBug::EmptiedQuarantine) => &["destroys a last copy"],
             Self::MissingSnapshots => &["has another image"],
             Self::UnstagedOwners => &["owners.next"],
             Self::UnfollowedForks => &["a group skips the records"],

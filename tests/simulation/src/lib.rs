@@ -7,7 +7,7 @@
 //! | hosts | `machine` outlives its processes; `process` has the cores; `host`, `mesh`, `peers` and `coordinators` connect them to the broker's code; `joining` has the controller's group |
 //! | workloads | `client` produces, `reader` fetches, `transactor` and `staged` write transactions, `committer` commits offsets, `resumer` reads across forks, `sharer` keeps a share group's state, `operator` changes topics |
 //! | faults | `disturbances`: crashes, failing and slow drives, corruption, older files, wrong clocks, lost majorities, and reads from deposed leaders |
-//! | checks | `model` after every step, with `caching` for write caching, `strays` for replicas of lost metadata, `healing` at the end; `faults` has the planted bugs that the checks must find |
+//! | checks | `model` after every step, with `caching` for write caching, `quarantine` for replicas of lost metadata, `healing` at the end; `faults` has the planted bugs that the checks must find |
 //! | two clusters | `links` joins two runs with a link and a store, and takes them through a backup, a restore, a failover and back |
 //! | runs | `seeds` chooses the seeds, `draw` gives each its features and limits, `run` is one cluster's run, `seen` counts the rare events |
 //!
@@ -38,6 +38,7 @@ mod network;
 mod operator;
 mod peers;
 mod process;
+mod quarantine;
 mod reader;
 mod resumer;
 mod run;
@@ -45,7 +46,6 @@ mod seeds;
 mod seen;
 mod sharer;
 mod staged;
-mod strays;
 mod transactor;
 
 /// As in the process itself: a run allocates as much as it computes.

@@ -27,11 +27,11 @@ impl SimCore {
             let plan = reconcile::plan(&self, self.metadata()).await;
             let identify = |log: LogRef| (History::of(&log.borrow()), log.borrow().descriptor().created);
             let before: Vec<_> = self.store.logs().into_iter().map(identify).collect();
-            let watched = self.watch_strays(&plan.image);
+            let watched = self.watch_given_up(&plan.image);
             reconcile::change(&self, &plan).await;
             let removed = before.into_iter().filter(|(history, _)| self.store.log(history.group).is_none());
             removed.for_each(|(history, created)| self.observe(Observation::Removed(history, created)));
-            self.observe_strays(watched, plan.image.generation).await;
+            self.observe_quarantine(watched, &plan.image).await;
             self.dropped_version.set(plan.image.version);
             for other in cores.iter().filter(|other| other.id != self.id && plan.creates_replicas()) {
                 while other.dropped_version.get() < plan.image.version || other.store.finish_removals().await.is_err() {

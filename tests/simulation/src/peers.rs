@@ -9,7 +9,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, PeerMessageKind, raft_id};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::replication::notices::LeaderNotice;
-use thalweg_replica::replication::recovery::{Holding, holding};
+use thalweg_replica::replication::recovery::{Holding, durable_holding};
 use thalweg_replica::replication::{self, ReplicaHost as _, in_sync, messages, reconcile, repair};
 
 use super::clock::Reading;
@@ -101,7 +101,7 @@ impl Process {
             let answer = match question {
                 Question::Replica(request) => Some(Answer::Bytes(request.answer(&core, asker).await)),
                 Question::Holding(_) if core.is_paused.get() => Some(Answer::Holding(Holding::Unknown)),
-                Question::Holding(group) => Some(Answer::Holding(holding(&core, group))),
+                Question::Holding(group) => Some(Answer::Holding(durable_holding(&core, group).await)),
                 Question::Transactions(group, open) => Some(Answer::Transactions(core.statuses(group, &open).await)),
                 Question::Date => Some(Answer::Date(core.clock.get().wall)),
                 Question::Commands(commands) => core.propose_commands(&commands).await.map(Answer::Applied),

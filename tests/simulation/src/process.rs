@@ -420,6 +420,7 @@ impl Process {
         core.spawn(members::run(core.clone()));
         core.spawn(core.clone().run_rewinds());
         core.watch_drives();
+        core.spawn(thalweg_replica::replication::reconcile::quarantine::run(core.clone()));
         if core.birth.fault != Fault::UnrestoredReplicas {
             core.spawn(recovery::run(core.clone()));
         }

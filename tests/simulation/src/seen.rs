@@ -45,7 +45,7 @@ pub(super) enum Count {
     /// Runs that began with two lines of the metadata.
     SplitMetadata,
     /// Replicas with records that were set aside after a recovery of the metadata.
-    Strays,
+    Quarantined,
     /// Starts of the controller from a snapshot and a cut log.
     SnapshotStarts,
     /// Snapshots of the controller that a follower installed.
@@ -129,7 +129,7 @@ const RATES_MIN: [(Count, usize); 41] = [
     (Count::Recoveries, 10),
     (Count::MetadataRecoveries, 3),
     (Count::SplitMetadata, 3),
-    (Count::Strays, 3),
+    (Count::Quarantined, 3),
     (Count::SnapshotStarts, 200),
     (Count::SnapshotTransfers, 30),
     (Count::HarmedSnapshots, 30),

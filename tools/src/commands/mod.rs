@@ -17,6 +17,7 @@ pub(crate) mod link;
 pub(crate) mod manual;
 pub(crate) mod node;
 pub(crate) mod profile;
+pub(crate) mod quarantine;
 pub(crate) mod reassign;
 pub(crate) mod remote;
 pub(crate) mod schema;
@@ -49,6 +50,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Node(command) => node::run(&global, &command),
         Command::Reassign(command) => reassign::run(&global, command),
         Command::Drive(command) => drive::run(&global, &command),
+        Command::Quarantine(command) => quarantine::run(&global, &command),
         Command::Elect(arguments) => elect::run(&global, &arguments),
         Command::User(command) => access::user::run(&global, &command),
         Command::Acl(command) => access::acl::run(&global, &command),

@@ -61,6 +61,7 @@ pub async fn answer_as_balancer(host: &impl BalanceHost, request: &AdminRequest)
         | AdminRequest::ComparePassword { .. }
         | AdminRequest::Relay(_)
         | AdminRequest::Spared(_)
+        | AdminRequest::Quarantine(_)
         | AdminRequest::DeleteSchemas
         | AdminRequest::Release { .. }
         | AdminRequest::Refusing

@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use thalweg_messages::admin::{LeftReplica, LeftState, Leftover};
+use thalweg_messages::admin::{LeftReplica, LeftState, Leftover, Remains};
 use thalweg_model::limits::{RECOVERY_PROBE_TIME_MAX, RECOVERY_REPORT_TIME_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Term};
 use thalweg_reactor::{join_all, sleep, within};
-use thalweg_replica::replication::recovery::{Holding, has_leader, holding, survey};
+use thalweg_replica::replication::recovery::{Holding, durable_holding, has_leader, survey};
 
 use crate::controller::ClusterHost;
 use crate::peer::questions::answers_at_its_address;
@@ -19,7 +19,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The local log ends of these groups.
 pub async fn log_ends(host: &impl ClusterHost, groups: Vec<u64>) -> Reply {
-    let ask = |group| host.on(host.owner(group), move |host| std::future::ready(holding_here(&host, group)));
+    let ask = |group| host.on(host.owner(group), move |host| holding_here(host, group));
     let holdings = join_all(groups.into_iter().map(GroupId).map(ask)).await;
     let ends = holdings.into_iter().map(|holding| match holding {
         Ok(Holding::Log(end)) => Some(Some(end)),
@@ -30,9 +30,13 @@ pub async fn log_ends(host: &impl ClusterHost, groups: Vec<u64>) -> Reply {
 }
 
 /// A migrating replica is on neither core, and would be reported as missing.
-fn holding_here(host: &impl ClusterHost, group: GroupId) -> Holding {
-    let is_here = host.owner(group) == host.core_id() && !host.is_migrating(group);
-    if is_here { holding(host, group) } else { Holding::Unknown }
+async fn holding_here(host: impl ClusterHost, group: GroupId) -> Holding {
+    let is_here = || host.owner(group) == host.core_id() && !host.is_migrating(group);
+    if !is_here() {
+        return Holding::Unknown;
+    }
+    let holding = durable_holding(&host, group).await;
+    if is_here() { holding } else { Holding::Unknown }
 }
 
 /// The leaderless partitions and their surviving replicas.
@@ -91,7 +95,12 @@ fn left_replica(node: i32, holding: Holding, current: Incarnation) -> LeftReplic
         Holding::Log(_) => LeftState::Intact,
     };
     let end = if let Holding::Log(end) = holding { Some(end) } else { None };
+    let remains = match end {
+        Some(end) if end.is_segments => Some(Remains::Segments),
+        Some(end) if end.has_forgotten => Some(Remains::OutdatedLog),
+        _ => None,
+    };
     // A peer's term may exceed the range of epochs.
     let epoch = end.map(|end| Term(end.term.min(i32::MAX as u64)).leader_epoch().0);
-    LeftReplica { node, epoch, end_offset: end.map(|end| end.offset), state, is_awaited: false }
+    LeftReplica { node, epoch, end_offset: end.map(|end| end.offset), state, is_awaited: false, remains }
 }

@@ -44,7 +44,7 @@ pub struct LogState {
     /// `open` has exactly those that have not committed after that end.
     pub names_the_uncommitted: bool,
     /// `start` is that of the first file that an accepted loss has found, and no decision.
-    pub starts_with_stray: bool,
+    pub starts_with_copy: bool,
 }
 
 impl LogState {

@@ -219,5 +219,4 @@ pub async fn tick(host: &impl ReplicaHost) {
     .await;
 
     shipments::drop_unneeded(host);
-    reconcile::delete_fenced(host);
 }

@@ -47,6 +47,7 @@ node_metrics! {
     wal_drive_missing_bytes: Arc<Gauge> = wal_drive_missing_bytes;
     clock_disagrees: Gauge = clock_disagrees;
     forgotten_replicas: Gauge = forgotten_replicas;
+    quarantine_bytes: Arc<Gauge> = quarantine_bytes;
     traces_exported: Arc<Counter> = traces_exported_total;
     traces_dropped: Arc<Counter> = traces_dropped_total;
 }

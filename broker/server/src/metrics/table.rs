@@ -162,6 +162,7 @@ metrics! {
         metadata_leader: Gauge[], "1 if this node leads the controller";
         metadata_leaderless: Gauge[], "1 if this node knows no leader of the controller";
         metadata_recoveries: Gauge[], "Forced recoveries of the metadata after a lost majority";
+        quarantine_bytes: Gauge[], "Size of the records that this node keeps because their partitions may lack them";
         forgotten_replicas: Gauge[], "Replicas that may have forgotten records, and do not vote until they are rebuilt or recovered";
         metadata_lost_votes: Gauge[], "Nodes that lost their data and have not regained their controller vote";
         peer_up: Gauge[node], "1 if another node responds to this one";

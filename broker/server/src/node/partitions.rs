@@ -62,7 +62,10 @@ pub(super) fn run_tasks(core: &Core) {
     core.in_background(maintenance::run_relief(core.clone()));
     if core.id == CoreId::FIRST {
         core.in_background(room::run_room(core.clone()));
-        core.in_class(Class::Background, drives::strays::watch(Arc::clone(&core.shared.node)));
+        core.in_class(
+            Class::Background,
+            drives::quarantine::watch(Arc::clone(&core.shared.node), Arc::clone(&core.shared.metrics.quarantine_bytes)),
+        );
         core.in_background(owed_votes::run_owed_votes(core.clone()));
         core.in_background(more_voters::run_more_voters(core.clone()));
         core.in_class(Class::Background, balance::growth::run_growth(core.clone()));
@@ -74,6 +77,7 @@ pub(super) fn run_tasks(core: &Core) {
     core.in_background(replication::repair::run(core.clone()));
     core.in_background(replication::rewind::run(core.clone()));
     core.in_background(replication::recovery::run(core.clone()));
+    core.in_class(Class::Background, replication::reconcile::quarantine::run(core.clone()));
     core.in_background(crate::reads::watch::run_log_starts(core.clone()));
 }
 

@@ -125,7 +125,7 @@ fn decode(mut content: &[u8]) -> Option<LogState> {
         list_index,
         open,
         names_the_uncommitted,
-        starts_with_stray: false,
+        starts_with_copy: false,
     })
 }
 

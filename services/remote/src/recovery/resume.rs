@@ -96,7 +96,7 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
     let copies = search.copies(shared, topic, *index).await?;
     let config = shared.site.settings().topic_config(&topic.configs);
     // A compacted log would need room before its first entry, for the segments that it downloads.
-    let may_lack_first_files = kept.starts_with_stray && !config.cleanup_policy.compact;
+    let may_lack_first_files = kept.starts_with_copy && !config.cleanup_policy.compact;
     let needs_list = topic.origin.is_some() || config.remote_storage_enable || may_lack_first_files;
 
     let decision = decide(&kept, &copies, needs_list);

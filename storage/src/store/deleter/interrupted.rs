@@ -5,11 +5,16 @@ use std::path::{Path, PathBuf};
 
 use super::Deleter;
 use crate::log::{LogRef, PartitionLog, is_deleted_name, parse_file_name};
+use crate::quarantine;
 use crate::store::Inner;
 
 impl Deleter {
     /// `names` are the entries of the log's directory. The log's first flush removes what a failure leaves here.
     pub(in crate::store) async fn resume_deletions(&self, inner: &Inner, log: &LogRef, names: &HashSet<PathBuf>) {
+        if let Err(error) = quarantine::adopt_lost_segments(inner.shared.disk.as_ref(), log, names).await {
+            tracing::warn!(%error, "cannot move a `.lost` segment into the quarantine");
+        }
+
         let is_left = |name: &&PathBuf| is_deleted_name(name) || is_merged(&log.borrow(), name);
         let mut left: Vec<&PathBuf> = names.iter().filter(is_left).collect();
         if left.is_empty() {

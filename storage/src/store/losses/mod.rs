@@ -7,11 +7,11 @@
 //! | `examine` | compares both with the files, before any store opens |
 //! | `ownership` | derives a lost list of owners from the cores' states |
 //! | `salvage` | turns the remains of a core into a checkpoint of logs that never vote |
-//! | `orphans` | sets aside the segments that no log names, and continues a sole copy from them |
+//! | `orphans` | continues a partition from the segments that no log names |
 
 mod examine;
 mod identity;
-pub(super) mod orphans;
+mod orphans;
 mod ownership;
 mod reach;
 mod salvage;
@@ -19,7 +19,7 @@ mod slots;
 
 pub use self::examine::{CoreReport, Examination, Finding, Scrutiny, examine, had_sole_copies};
 pub use self::identity::WalId;
-pub use self::orphans::strays_in;
+pub use self::orphans::Gaps;
 pub use self::ownership::derive_lost_owners;
 pub use self::reach::ReachWriter;
 pub use self::salvage::{Salvage, salvage};

@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use super::examine::is_invalid;
-use super::orphans::{Orphans, set_aside};
 use super::{CHECKPOINT, CoreReport, Finding, SALVAGED, WAL, WalId};
 use crate::dirs::Renames;
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::log::forgotten::{LOST_SUFFIX, has_directory_of_other_topic, read_on, read_on_in, topic_id_in};
 use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog};
+use crate::quarantine;
 use crate::store::checkpoint_file::CheckpointWriter;
 use crate::store::cores::names_in;
 use crate::store::open::{Replay, Replayed, Scope};
@@ -34,7 +34,7 @@ pub struct Salvage {
     pub controller: LogDescriptor,
     /// The limit, for each core, on the batches that are taken from segments after the end of their logs.
     pub read_on_max_bytes: usize,
-    /// Partition directories that no log names become `-stray` directories.
+    /// Partition directories that no log names move into the quarantine, which offers them to recoveries.
     pub sets_orphans_aside: bool,
 }
 
@@ -69,7 +69,7 @@ pub async fn salvage(disk: &Rc<dyn Disk>, cores: &[CoreReport], how: &Salvage) -
         for log_dir in &how.log_dirs {
             let names = names_in(disk.as_ref(), log_dir).await?;
             for name in names.iter().filter(|name| is_partition(name) && !used.contains(name.as_os_str())) {
-                set_aside(disk.as_ref(), &log_dir.join(name), Orphans::Reclaimed).await?;
+                quarantine::admit_and_offer(disk.as_ref(), &log_dir.join(name)).await?;
             }
         }
     }
@@ -130,7 +130,7 @@ async fn salvage_core(
 
     // The store would delete them as the leftovers of moves, and they may have records that the logs lack.
     for twin in &all_twins {
-        set_aside(disk.as_ref(), twin, Orphans::LeftAside).await?;
+        quarantine::admit(disk.as_ref(), twin).await?;
     }
     install(disk.as_ref(), &core.dir, remains.has_all_records).await
 }
@@ -260,7 +260,7 @@ async fn install(disk: &dyn Disk, core_dir: &Path, has_all_records: bool) -> Res
             let path = dir.join(name);
             if WalFiles::is_file(name) && !has_all_records {
                 let kept = path.with_extension(format!("wal.{LOST_SUFFIX}"));
-                tracing::warn!(file = %kept.display(), "this file may have records that cannot be replayed: delete it when no partition lacks any");
+                tracing::warn!(file = %kept.display(), "this file may have records that cannot be replayed; see `thalweg quarantine list`");
                 disk.rename(&path, &kept).await.map_err(StorageError::io("rename", &path))?;
             } else if WalFiles::is_file(name) || WalId::parse(name).is_some() {
                 disk.remove_file(&path).await.map_err(StorageError::io("remove", &path))?;

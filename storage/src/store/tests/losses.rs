@@ -5,10 +5,11 @@ use futures::executor::block_on;
 
 use super::*;
 use crate::io::Disk as _;
-use crate::store::losses::{Examination, Finding, ReachWriter, Salvage, Scrutiny, WalId, examine, salvage};
+use crate::store::losses::{Examination, Finding, Gaps, ReachWriter, Salvage, Scrutiny, WalId, examine, salvage};
 use crate::wal::extent::Extent;
 
 const CORE: &str = "/data/thalweg/core-0";
+const OFFERED: &str = "/data/quarantine/offered/t-1";
 const WAL: &str = "/data/thalweg/core-0/wal";
 const CHECKPOINT: &str = "/data/thalweg/core-0/checkpoint";
 
@@ -216,7 +217,7 @@ fn segments_without_a_checkpoint_are_set_aside() {
 
     block_on(salvage_all(&sim, examined(&sim)));
     assert_eq!(kept(&sim), None);
-    assert!(sim.content(Path::new(&format!("/data/t-1.{:032}-stray/{:020}.log", 0, 0))).is_some());
+    assert!(sim.content(Path::new(&format!("{OFFERED}/{:020}.log", 0))).is_some());
 }
 
 #[test]
@@ -239,12 +240,12 @@ fn a_log_that_has_forgotten_its_move_takes_the_batches_on_the_other_drive() {
         running.run(read_all(&log));
 
         assert_eq!(log.borrow().high_watermark(), KafkaOffset(258));
-        let stray = block_on(now.read_dir(&new_dir.with_extension(format!("{:032}-stray", 0))));
-        assert_eq!(stray.is_ok(), keeps_old_directory);
+        let entry = block_on(now.read_dir(Path::new("/more/quarantine/1/t-1")));
+        assert_eq!(entry.is_ok(), keeps_old_directory);
     }
 }
 
-/// A disk whose only partition has lost its log, and is a stray with 129 whole batches.
+/// A disk whose only partition has lost its log, and is an offered entry with 129 whole batches.
 fn orphaned() -> SimDisk {
     let sim = two_runs(Some(1)).now;
     remove(&sim, CHECKPOINT);
@@ -254,7 +255,7 @@ fn orphaned() -> SimDisk {
 
 fn reclaim(running: &mut Running, descriptor: &LogDescriptor) -> bool {
     let store = running.store.clone();
-    running.run(store.reclaim_orphan(GroupId(1), descriptor)).unwrap()
+    running.run(store.reclaim_orphan(GroupId(1), descriptor, Gaps::Lost)).unwrap()
 }
 
 #[test]
@@ -276,7 +277,7 @@ fn an_orphan_is_reclaimed_once_and_only_by_its_own_topic() {
 #[test]
 fn a_reclaimed_orphan_starts_at_its_first_segment() {
     let sim = orphaned();
-    remove(&sim, format!("/data/t-1.{:032}-stray/{:020}.log", 0, 0));
+    remove(&sim, format!("{OFFERED}/{:020}.log", 0));
     let mut running = Running::open(&sim);
     assert!(reclaim(&mut running, &descriptor(1)));
 
@@ -293,7 +294,7 @@ fn an_interrupted_copy_of_an_orphan_is_repeated() {
     for turns in [1, 10, 30, 100, 300] {
         let sim = harmed.snapshot();
         let running = Running::open(&sim);
-        interrupt(&sim, turns, running.store.reclaim_orphan(GroupId(1), &descriptor(1)));
+        interrupt(&sim, turns, running.store.reclaim_orphan(GroupId(1), &descriptor(1), Gaps::Lost));
         drop(running);
         sim.kill();
 
@@ -306,22 +307,47 @@ fn an_interrupted_copy_of_an_orphan_is_repeated() {
 }
 
 #[test]
-fn a_start_removes_the_mark_of_a_stray_only_after_its_copy() {
-    let sim = orphaned();
-    let mark = PathBuf::from(format!("/data/t-1.{:032}-stray/reclaimable", 0));
-    let mut running = Running::open(&sim);
-    assert!(sim.content(&mark).is_some() && reclaim(&mut running, &descriptor(1)));
+fn only_a_compacted_orphan_is_copied_beyond_a_gap() {
+    for (gaps, end) in [(Gaps::Lost, 8), (Gaps::Compacted, 258)] {
+        let sim = orphaned();
+        remove(&sim, format!("{OFFERED}/{:020}.log", 8));
+        let mut running = Running::open(&sim);
+        let store = running.store.clone();
+        assert!(running.run(store.reclaim_orphan(GroupId(1), &descriptor(1), gaps)).unwrap());
 
-    // As after a crash between the copy's checkpoint and the mark's removal.
-    block_on(sim.write_file(&mark, Bytes::new())).unwrap();
-    drop(running);
-    sim.kill();
-    drop(Running::open(&sim));
-    assert!(sim.content(&mark).is_none());
+        let log = store.log(GroupId(1)).unwrap();
+        assert_eq!(log.borrow().next_offset(), KafkaOffset(end));
+        running.run(read_all(&log));
+    }
 }
 
 #[test]
-fn a_partition_that_has_continued_without_its_stray_never_returns_to_it() {
+fn an_orphan_without_its_topics_id_is_reclaimed_by_its_name() {
+    let sim = orphaned();
+    remove(&sim, format!("{OFFERED}/partition.metadata"));
+    assert!(reclaim(&mut Running::open(&sim), &descriptor(1)));
+}
+
+#[test]
+fn the_batches_beyond_a_salvages_budget_move_into_the_quarantine() {
+    let Disks { now, older } = two_runs(Some(1));
+    now.restore(&older, Path::new(CORE));
+    let how = Salvage {
+        log_dirs: config().log_dirs,
+        lost_dirs: Vec::new(),
+        controller: descriptor(0),
+        read_on_max_bytes: 0,
+        sets_orphans_aside: false,
+    };
+    block_on(salvage(&now.disk(), &examined(&now).cores, &how)).unwrap();
+
+    let end = Running::open(&now).store.log(GroupId(1)).unwrap().borrow().next_offset();
+    let rest = block_on(crate::quarantine::span_of(&now, Path::new("/data/quarantine/1/t-1"))).unwrap().unwrap();
+    assert_eq!((rest.start, rest.end), (end, KafkaOffset(258)));
+}
+
+#[test]
+fn a_partition_that_has_continued_without_its_orphan_never_returns_to_it() {
     let sim = orphaned();
     let mut running = Running::open(&sim);
     append(&mut running, 9);
@@ -338,20 +364,19 @@ fn a_partition_that_has_continued_without_its_stray_never_returns_to_it() {
 }
 
 #[test]
-fn a_second_loss_during_a_copy_continues_from_the_longer_stray_and_spends_both_marks() {
+fn a_second_loss_during_a_copy_continues_from_the_longer_segments() {
     let sim = orphaned();
-    let stray = |number: u64| PathBuf::from(format!("/data/t-1.{number:032}-stray"));
-    block_on(sim.rename(&stray(0), &stray(1))).unwrap();
-    block_on(sim.create_dir_all(&stray(0))).unwrap();
-    for name in [&format!("{:020}.log", 0), "partition.metadata", "reclaimable"] {
-        let content = sim.content(&stray(1).join(name)).unwrap();
-        block_on(sim.replace_file(&stray(0).join(name), content.into())).unwrap();
+    let copy = descriptor(1).dir;
+    block_on(sim.create_dir_all(&copy)).unwrap();
+    for name in [&format!("{:020}.log", 0), "partition.metadata"] {
+        let content = sim.content(&Path::new(OFFERED).join(name)).unwrap();
+        block_on(sim.replace_file(&copy.join(name), content.into())).unwrap();
     }
 
     let mut running = Running::open(&sim);
     assert!(reclaim(&mut running, &descriptor(1)));
     assert_eq!(running.store.log(GroupId(1)).unwrap().borrow().next_offset(), KafkaOffset(258));
-    assert!((0..2).all(|number| sim.content(&stray(number).join("reclaimable")).is_none()));
+    assert!(block_on(sim.read_dir(Path::new(OFFERED))).is_err());
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::log::{FileKind, file_path};
+use crate::quarantine;
 
 fn exists(sim: &SimDisk, path: &str) -> bool {
     let path = Path::new(path);
@@ -152,10 +153,10 @@ fn a_replica_removed_from_a_dead_drive_does_not_prevent_a_start() {
     again.run(again.store.clone().finish_removals()).unwrap();
 }
 
-/// After a power cut at any time, either the replica exists with its files, or its records are in the stray directory.
+/// After a power cut at any time, either the replica exists with its files, or its records are in the quarantine.
 #[test]
 fn a_replica_that_is_set_aside_leaves_its_records() {
-    let aside = format!("/data/t-1.{:032x}-stray", 1);
+    let aside = "/data/quarantine/1/t-1";
     for turns in 0..200 {
         let sim = SimDisk::new(turns);
         let mut running = Running::open(&sim);
@@ -167,7 +168,7 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
         running.settle();
         sim.set_faults(SimFaults { one_at_a_time: true, ..SimFaults::default() });
         running.begin(turns, async move {
-            drop(store.set_aside(&[(GroupId(1), Aside::Stray)]).await);
+            drop(store.set_aside(&[GroupId(1)]).await);
             store.finish_removals().await.unwrap_or_default();
         });
         drop((running, log));
@@ -176,11 +177,11 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
         let store = again.store.clone();
         assert!(store.log(GroupId(1)).is_none_or(|log| log.borrow().commit_index() <= RaftIndex(20)), "{turns} turns");
         assert!(store.log(GroupId(1)).is_none() || exists(&sim, "/data/t-1"), "{turns} turns: a log without files");
-        again.run(store.set_aside(&[(GroupId(1), Aside::Stray)])).remove(0).unwrap();
+        again.run(store.set_aside(&[GroupId(1)])).remove(0).unwrap();
         again.settle();
         again.run(store.tick(TimestampMs(i64::MAX / 2))).unwrap();
         assert!(store.log(GroupId(1)).is_none() && !exists(&sim, "/data/t-1"), "{turns} turns");
-        let segments = [0, 40].map(|base| sim.content(&file_path(Path::new(&aside), KafkaOffset(base), FileKind::Log)));
+        let segments = [0, 40].map(|base| sim.content(&file_path(Path::new(aside), KafkaOffset(base), FileKind::Log)));
         let found = segments.map(Option::unwrap_or_default).concat();
         assert!(found == expected, "{turns} turns: {} of {} bytes", found.len(), expected.len());
         assert_eq!(store.log(GroupId(2)).unwrap().borrow().last_index(), RaftIndex(20), "{turns} turns: the other one");
@@ -190,14 +191,14 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
 /// The power fails between the removal's record and the rename.
 #[test]
 fn a_start_keeps_the_directory_of_a_replica_that_was_set_aside() {
-    for (cores, is_mark_damaged, fate) in [(1, false, "7-fenced"), (2, false, "7-fenced"), (1, true, "stray")] {
+    for (cores, is_mark_damaged) in [(1, false), (2, false), (1, true)] {
         let sim = SimDisk::new(1);
         let mut running = Running::open(&sim);
         let log = running.filled(1, 20);
         let (store, expected) = (running.store.clone(), running.run(read_all(&log)));
         let writing = log.borrow().writing.clone();
         let busy = running.run(async {
-            store.set_aside(&[(GroupId(1), Aside::Fenced(Incarnation(7)))]).await.remove(0).unwrap();
+            store.set_aside(&[GroupId(1)]).await.remove(0).unwrap();
             writing.pass().await
         });
         running.run(store.sync()).unwrap();
@@ -213,17 +214,21 @@ fn a_start_keeps_the_directory_of_a_replica_that_was_set_aside() {
         let mut again = Running::try_open(&sim, StoreConfig { cores, ..config() }).unwrap();
         again.run(again.store.clone().finish_removals()).unwrap();
         again.run(again.store.clone().tick(TimestampMs(i64::MAX / 2))).unwrap();
-        let aside = PathBuf::from(format!("/data/t-1.{:032x}-{fate}", 1));
+        let aside = PathBuf::from("/data/quarantine/1/t-1");
         assert!(again.recovered.is_empty() && !exists(&sim, "/data/t-1"));
         assert!(sim.content(&file_path(&aside, KafkaOffset::ZERO, FileKind::Log)) == Some(expected), "{cores} cores");
     }
 }
 
-/// The directory of the same topic is an outdated copy.
+/// The directory of the same topic is an outdated copy, unless the partition was recovered.
 #[test]
-fn the_directory_of_another_topic_becomes_a_stray_when_its_drive_returns() {
+fn the_directory_of_another_history_moves_into_the_quarantine_when_its_drive_returns() {
     let both = || StoreConfig { log_dirs: vec!["/data".into(), "/spare".into()], ..config() };
-    for (is_same_topic, is_created_before_return) in [(false, false), (false, true), (true, false), (true, true)] {
+    let own = descriptor(1);
+    let other_topic = LogDescriptor { topic_id: [0xee; 16], ..descriptor(1) };
+    let recovered = LogDescriptor { incarnation: Incarnation(7), ..descriptor(1) };
+    let successors = [&own, &other_topic, &recovered].into_iter();
+    for (next, is_created_before_return) in successors.flat_map(|next| [(next, false), (next, true)]) {
         let sim = SimDisk::new(1);
         futures::executor::block_on(sim.disk().create_dir_all(Path::new("/spare"))).unwrap();
         let mut running = Running::try_open(&sim, both()).unwrap();
@@ -234,15 +239,14 @@ fn the_directory_of_another_topic_becomes_a_stray_when_its_drive_returns() {
         running.run(store.close()).unwrap();
         drop((running, store, log));
 
-        let topic_id = if is_same_topic { descriptor(1).topic_id } else { [0xee; 16] };
         let create = |running: &mut Running| {
-            let (store, next) = (running.store.clone(), LogDescriptor { topic_id, ..descriptor(1) });
-            running.run(store.create(GroupId(2), next, log_config())).unwrap();
+            let store = running.store.clone();
+            running.run(store.create(GroupId(2), next.clone(), log_config())).unwrap();
         };
         let mut without =
             Running::try_open(&sim, StoreConfig { lost_dirs: vec!["/spare".into()], ..config() }).unwrap();
         let store = without.store.clone();
-        assert_eq!(without.run(store.set_aside(&[(GroupId(1), Aside::Stray)])).remove(0).unwrap(), None);
+        without.run(store.set_aside(&[GroupId(1)])).remove(0).unwrap();
         if is_created_before_return {
             create(&mut without);
         }
@@ -255,9 +259,8 @@ fn the_directory_of_another_topic_becomes_a_stray_when_its_drive_returns() {
         if !is_created_before_return {
             create(&mut again);
         }
-        let stray = PathBuf::from(format!("/spare/t-1.{:032x}-stray", 0));
-        let kept = sim.content(&file_path(&stray, KafkaOffset::ZERO, FileKind::Log));
-        assert!(!exists(&sim, "/spare/t-1") && kept == (!is_same_topic).then_some(expected));
+        let kept = sim.content(&file_path(Path::new("/spare/quarantine/1/t-1"), KafkaOffset::ZERO, FileKind::Log));
+        assert!(!exists(&sim, "/spare/t-1") && kept == (*next != own).then_some(expected));
     }
 }
 
@@ -269,31 +272,50 @@ fn a_replica_whose_directory_cannot_be_listed_is_not_taken_for_empty() {
     let store = running.store.clone();
     sim.change_faults(|faults| faults.dead = Some("/data/t-1".into()));
 
-    assert!(running.run(store.set_aside(&[(GroupId(1), Aside::Stray)])).remove(0).is_err());
+    assert!(running.run(store.set_aside(&[GroupId(1)])).remove(0).is_err());
     assert!(store.log(GroupId(1)).is_some());
 }
 
 #[test]
-fn fenced_directories_outlast_a_restart_until_they_are_obsolete() {
-    let (sim, replaced) = (SimDisk::new(1), [(GroupId(1), Aside::Fenced(Incarnation(7)))]);
-    let mut running = Running::open(&sim);
-    let mut set_aside = || {
-        running.filled(1, 20);
+fn the_quarantine_frees_only_what_the_serving_log_has() {
+    for (serving_batches, is_freed) in [(0, false), (19, false), (20, true), (25, true)] {
+        let sim = SimDisk::new(1);
+        let mut running = Running::open(&sim);
+        let given_up = running.filled(1, 20);
+        let records = running.run(read_all(&given_up));
         let store = running.store.clone();
-        let dir = running.run(store.set_aside(&replaced)).remove(0).unwrap().unwrap();
+        running.run(store.set_aside(&[GroupId(1)])).remove(0).unwrap();
         running.run(store.finish_removals()).unwrap();
-        dir.to_str().unwrap().to_owned()
-    };
-    let dirs = [set_aside(), set_aside()];
-    assert_eq!(dirs, ["7-fenced", "2-7-fenced"].map(|fate| format!("/data/t-1.{:032x}-{fate}", 1)));
-    drop(running);
-    sim.power_cut();
-    let mut again = Running::open(&sim);
-    for (obsolete, remain) in [(8, true), (7, false)] {
-        again.store.delete_fenced(|group, by| (group, by) == (GroupId(1), Incarnation(obsolete)));
-        again.run(again.store.clone().tick(TimestampMs(i64::MAX / 2))).unwrap();
-        assert_eq!(dirs.each_ref().map(|dir| exists(&sim, dir)), [remain; 2]);
+
+        let serving = running.filled(1, serving_batches);
+        let entry = running.run(quarantine::list(store.disk(), store.log_dirs())).unwrap().remove(0);
+        running.run(quarantine::free_known(store.disk(), &entry, &serving)).unwrap();
+
+        let bases = running.run(entry.segments(store.disk())).unwrap();
+        let kept: Vec<u8> = bases.iter().flat_map(|base| sim.content(&entry.segment_path(*base)).unwrap()).collect();
+        assert_eq!(kept.is_empty(), is_freed, "{serving_batches} batches");
+        assert!(records.ends_with(&kept));
+        assert!(kept.len() + running.run(read_all(&serving)).len() >= records.len());
     }
+}
+
+#[test]
+fn the_directories_that_earlier_releases_have_set_aside_move_into_the_quarantine() {
+    let sim = SimDisk::new(1);
+    let disk = sim.disk();
+    let formers = [("t-1.01-7-fenced", "aside"), ("t-1.02-stray", "aside"), ("u.v-0.00-stray", "reclaimable")];
+    let entries = futures::executor::block_on(async {
+        for (name, mark) in formers {
+            let dir = Path::new("/data").join(name);
+            disk.create_dir_all(&dir).await.unwrap();
+            disk.replace_file(&dir.join(mark), Vec::new().into()).await.unwrap();
+        }
+        quarantine::adopt_former(disk.as_ref(), Path::new("/data")).await.unwrap();
+        quarantine::list(disk.as_ref(), &["/data".into()]).await.unwrap()
+    });
+
+    let expected = ["1/t-1", "2/t-1", "offered/u.v-0"].map(|place| Path::new("/data/quarantine").join(place));
+    assert_eq!(entries.into_iter().map(|entry| entry.dir).collect::<Vec<_>>(), expected);
 }
 
 /// A checkpoint runs beside the removal, and the crash may also interrupt the change of cores.

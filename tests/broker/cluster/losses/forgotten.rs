@@ -210,8 +210,6 @@ fn a_single_node_starts_only_with_its_log_or_after_the_loss_is_accepted() {
     node.restart();
     write(node.bootstrap(), "anew");
     assert_values(node.bootstrap(), &["early", "late", "last", "anew"]);
-    assert!(node.data_dir().join(format!("a-0.{:032}-stray/{:020}.log", 0, 0)).exists());
-    soon(|| try_operate(node.bootstrap(), "cluster health").ok().filter(|health| health.contains("stray replicas")));
 }
 
 #[test]
@@ -466,7 +464,7 @@ fn a_recovery_continues_from_the_segments_without_an_accepted_loss() {
 }
 
 #[test]
-fn a_recovery_from_an_added_replica_leaves_the_segments_of_the_lost_sole_copy_as_a_stray() {
+fn a_recovery_from_an_added_replica_leaves_the_segments_of_the_lost_sole_copy_in_the_quarantine() {
     let mut cluster = cluster_with_sole_copies(options());
     cluster.node(2).stop();
     let node = cluster.node(1);
@@ -478,12 +476,24 @@ fn a_recovery_from_an_added_replica_leaves_the_segments_of_the_lost_sole_copy_as
 
     cluster.node(1).restart();
     await_replicas_of(cluster.node(1), "a", &[1]);
-    let stray = cluster.get(1).data_dir().join(format!("a-0.{:032}-stray/{:020}.log", 0, 0));
-    assert!(fs::read(stray).unwrap().windows(5).any(|window| window == b"early"));
+    let bootstrap = cluster.get(1).bootstrap();
+    let entry = cluster.get(1).data_dir().join("quarantine/1/a-0").display().to_string();
+    let run = |command: &str| try_operate(bootstrap, command);
+    soon(|| run("cluster health").unwrap_or_else(|report| report).contains("quarantine").then_some(()));
+    assert!(run("quarantine list --topic a").unwrap().contains(&entry));
+    assert!(run(&format!("quarantine read {entry} --node 1")).unwrap().contains("early"));
+    assert!(run(&format!("quarantine read {entry}/../../../thalweg --node 1")).is_err());
+    assert!(run(&format!("quarantine offer {entry} --node 1")).is_err(), "the partition has a leader");
+
+    run("quarantine empty --topic a").unwrap();
+    assert!(run("quarantine empty --topic a --execute").is_err());
+    assert!(Path::new(&entry).exists());
+    run("quarantine empty --topic a --execute --accept removed-records").unwrap();
+    assert!(!Path::new(&entry).exists());
 }
 
 #[test]
-fn a_reassigned_sole_copy_that_waits_for_room_is_not_listed_as_missing() {
+fn a_reassigned_sole_copy_is_listed_with_its_segments_and_waits_for_room() {
     if !thalweg_testkit::have("full-disk", SmallDisk::NEEDS) {
         return;
     }
@@ -509,12 +519,13 @@ fn a_reassigned_sole_copy_that_waits_for_room_is_not_listed_as_missing() {
     cluster.node(1).restart();
 
     let node = cluster.get(1);
+    soon(|| try_operate(node.bootstrap(), "cluster recover").ok().filter(|text| text.contains("segments only")));
+    // The command gives up waiting for a leader.
+    _ = try_operate(node.bootstrap(), "cluster recover large:0 --keep 1 --execute");
     node.await_log("no disk space for this replica");
-    let listing = soon(|| try_operate(node.bootstrap(), "cluster recover").ok().filter(|text| text.contains("large")));
-    assert!(!listing.lines().any(|line| line.contains(" 1 ") && line.ends_with("missing")), "{listing}");
 
     drive.remount("remount,size=300m");
-    eventually(|| try_operate(node.bootstrap(), "cluster recover large:0 --keep 1 --execute"));
+    await_health(node);
     assert_eq!(read(node.bootstrap(), "large", 0).len(), 80);
 }
 

@@ -39,11 +39,11 @@ fn keep_metadata(cluster: &mut Cluster, id: i32) {
     node.await_ready().unwrap();
 }
 
-fn await_stray(node: &Broker) {
-    let entries = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-    await_that("the lost record is not set aside", node, || {
-        let strays = entries(node.data_dir()).filter(|dir| dir.to_string_lossy().ends_with("-stray"));
-        strays.flat_map(entries).any(|file| String::from_utf8_lossy(&fs::read(file).unwrap()).contains(LOST))
+fn await_quarantined(node: &Broker) {
+    let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().map(|entry| entry.unwrap().path());
+    await_that("the lost record is not in the quarantine", node, || {
+        let mut files = entries(node.data_dir().join("quarantine")).flat_map(entries).flat_map(entries);
+        files.any(|file| String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).contains(LOST))
     });
 }
 
@@ -79,7 +79,7 @@ fn a_replica_that_only_the_lost_nodes_recovered_stops_no_current_one() {
     cluster.node(2).spawn();
     cluster.node(3).spawn();
     cluster.await_ready();
-    await_stray(cluster.node(2));
+    await_quarantined(cluster.node(2));
     await_replicas_of(cluster.node(2), TOPIC, &[1, 4, 2]);
     send(&producer(&cluster.bootstrap()), TOPIC, 0, "after");
 
@@ -124,7 +124,7 @@ fn two_topics_with_one_group_id_share_no_records() {
     keep_metadata(&mut cluster, kept);
     lost.iter().for_each(|id| cluster.node(*id).signal(Signal::Continue));
 
-    lost.iter().for_each(|id| await_stray(cluster.node(*id)));
+    lost.iter().for_each(|id| await_quarantined(cluster.node(*id)));
     await_replicas_of(cluster.node(kept), TOPIC, &nodes);
     assert_eq!(send(&producer(&cluster.bootstrap()), TOPIC, 0, "first"), 0);
     assert_eq!(read(&cluster.bootstrap(), TOPIC, 0), ["first"]);

@@ -260,14 +260,13 @@ fn metadata_that_lack_something_can_be_kept_and_no_records_are_lost() {
     }
     await_nobody_leads(&nodes[3]);
     keep(&nodes[3], 1).unwrap();
-    await_that("no records are kept aside", &nodes[3], || nodes[3].log().contains("its records are kept aside"));
+    await_that("no records are kept aside", &nodes[3], || nodes[3].log().contains("are in the quarantine"));
     cluster.node(1).await_ready().unwrap();
     let left = [0, 3].map(|at| cluster.nodes[at].bootstrap()).join(",");
     create_topic(&left, "late", 1, 2);
     send(&producer(&left), "late", 0, "b");
     assert_eq!(read(&left, "late", 0), ["b"]);
-    let names = fs::read_dir(cluster.node(4).data_dir()).unwrap().map(|entry| entry.unwrap());
-    let aside = names.map(|entry| entry.path()).find(|path| path.to_string_lossy().ends_with("-stray")).unwrap();
+    let aside = cluster.node(4).data_dir().join("quarantine/1/late-0");
     assert!(fs::metadata(aside.join("00000000000000000000.log")).unwrap().len() > 61, "a batch with a record");
 }
 
@@ -320,10 +319,8 @@ fn lost_nodes_that_come_back_with_their_data_give_way_and_keep_their_replicas() 
         assert!(log.contains("was recovered without this node") && log.contains("rejoined the cluster"), "{log}");
         assert!(!log.contains("removing a replica that was reassigned"), "{log}");
         // Nobody decided that these are to go.
-        let is_stray = |name: &str| name.starts_with("elsewhere-0.") && name.ends_with("-stray");
-        let names = || fs::read_dir(cluster.nodes[back as usize - 1].data_dir()).unwrap();
-        let strays = || names().any(|entry| is_stray(&entry.unwrap().file_name().to_string_lossy()));
-        await_that("no records are kept aside", &cluster.nodes[back as usize - 1], strays);
+        let entry = cluster.nodes[back as usize - 1].data_dir().join("quarantine/1/elsewhere-0");
+        await_that("no records are kept aside", &cluster.nodes[back as usize - 1], || entry.exists());
     }
     let bootstrap = cluster.bootstrap();
     await_replicas_of(cluster.node(2), SHARED, &[1, 2, 3]);

@@ -97,9 +97,9 @@ impl Fault {
             }
             Self::IgnoredIncarnations
             | Self::UnrestoredReplicas
-            | Self::Storage(PlantedBug::InheritedTransactions | PlantedBug::UnnamedForks) => {
-                usual.hazards(|hazards| hazards.loses_majorities && !hazards.loses_controller)
-            }
+            | Self::Storage(
+                PlantedBug::InheritedTransactions | PlantedBug::UnnamedForks | PlantedBug::EmptiedQuarantine,
+            ) => usual.hazards(|hazards| hazards.loses_majorities && !hazards.loses_controller),
             _ if self.needs_two_lines() => usual.hazards(|hazards| hazards.loses_controller),
             Self::LocalDeletes => usual.without(Feature::Compaction).every(50, |run, _| run.delete_records()),
             _ => usual,

@@ -2,6 +2,7 @@
 
 mod cached;
 mod forks;
+mod given_up;
 mod lines;
 mod records;
 mod stored;
@@ -86,8 +87,10 @@ pub(super) enum Observation {
     Migrated,
     /// The log with this creation time was removed or set aside. A crash can undo that.
     Removed(History, TimestampMs),
-    /// Reconciliation with an image of this generation removed records without keeping them as a stray.
+    /// Reconciliation with an image of this generation removed records without moving them into the quarantine.
     Discarded(History, Generation),
+    /// A host no longer has the records before this offset, which it had committed in a history that a recovery ended.
+    Destroyed(History, i64),
     /// A host of this generation passed a message of this history to its replica.
     Heard(History, Generation),
     Counted(Count),
@@ -183,6 +186,7 @@ impl Model {
                     return Err(format!("host {host} deletes the records of a lost line, in {history:?}"));
                 }
             }
+            Observation::Destroyed(history, end) => return self.destroys(host, history, end),
             Observation::Heard(history, generation) => {
                 if self.lines.is_foreign(generation, history) {
                     return Err(format!("host {host} of generation {generation} hears another line, in {history:?}"));

@@ -4,7 +4,7 @@
 use clap::{ArgGroup, Args};
 use serde::Serialize;
 use thalweg_messages::admin::{
-    AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, PartitionFork, StoredPartition,
+    AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, PartitionFork, Remains, StoredPartition,
 };
 use thalweg_messages::loss::{Loss, Losses};
 use thalweg_messages::remote::{StoreReply, StoreRequest};
@@ -150,6 +150,8 @@ fn is_all_lost(partition: &Leftover) -> bool {
 
 fn state_of(replica: &LeftReplica) -> &'static str {
     match replica.state {
+        LeftState::Intact | LeftState::Fenced if replica.remains == Some(Remains::Segments) => "segments only",
+        LeftState::Intact if replica.remains == Some(Remains::OutdatedLog) => "outdated",
         LeftState::Intact => "intact",
         LeftState::Fenced => "before a recovery",
         LeftState::Damaged => "damaged",
@@ -188,10 +190,10 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
                 .to_owned()
         }
         (None, Some(node)) if has_no_replica => {
-            format!("nothing was changed: --execute starts an empty partition on node {node}, from offset 0 or from the end of its restore, unless that node still has its segments\n")
+            format!("nothing was changed: --execute starts an empty partition on node {node}, from offset 0 or from the end of its restore\n")
         }
         (None, None) if has_no_replica => {
-            "no replica is left. To continue from a node's segments, or else without the records: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
+            "no replica is left. `thalweg quarantine list` may show one to offer. To continue without the records: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
                 .to_owned()
         }
         (None, Some(node)) => format!(

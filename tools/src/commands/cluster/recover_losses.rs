@@ -102,8 +102,16 @@ mod tests {
             end_offset: Some(end),
             state,
             is_awaited: false,
+            remains: None,
         };
-        let down = LeftReplica { node: 3, epoch: None, end_offset: None, state: LeftState::Down, is_awaited: false };
+        let down = LeftReplica {
+            node: 3,
+            epoch: None,
+            end_offset: None,
+            state: LeftState::Down,
+            is_awaited: false,
+            remains: None,
+        };
         Leftover { topic: "t".to_owned(), partition: 0, replicas: vec![replica(1, kept), replica(2, other), down] }
     }
 

@@ -78,8 +78,8 @@ fn lost_nodes_that_return_with_longer_logs_copy_the_recovered_partition() {
     run(&["produce", "t", "without the kept node"]).ok();
     assert_eq!(run(&["consume", "t", "-e"]).ok(), "before\nafter\nwithout the kept node\n");
     for lost in [first, second] {
-        nodes.get(lost).await_log("is kept aside until its replacement has caught up");
-        nodes.get(lost).await_log("deleting the records from before a recovery");
+        nodes.get(lost).await_log("are in the quarantine");
+        nodes.get(lost).await_log("so they leave the quarantine");
     }
 }
 

@@ -23,7 +23,6 @@ use thalweg_raft_types::GroupId;
 
 pub use self::runs::{Contradiction, Runs};
 pub use self::start::{Inquiry, NewRun, Premises};
-pub(crate) use self::tasks::is_sole_copy;
 pub use self::tasks::{keep_memory, keep_reach, recover_sole_copies, tell_peers};
 pub use self::witness::{Gate, Witness};
 use super::ReplicaHost;

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::Disk;
 use thalweg_storage::log::LogDescriptor;
+use thalweg_storage::quarantine;
 use thalweg_storage::store::Owners;
 use thalweg_storage::store::losses::{
     CoreReport, Examination, Finding, Salvage, Scrutiny, Slots, derive_lost_owners, examine, salvage,
@@ -204,6 +205,14 @@ impl Inquiry {
     /// # Errors
     /// When the disk fails or is full.
     pub async fn begin_run(self, disk: &Rc<dyn Disk>, new: NewRun) -> Result<Witness, StorageError> {
+        for log_dir in &self.premises.log_dirs {
+            match quarantine::adopt_former(disk.as_ref(), log_dir).await {
+                Ok(()) => {}
+                Err(error @ StorageError::SyncFailed { .. }) => return Err(error),
+                // A full drive must not stop the start, and the directories stay as they are.
+                Err(error) => tracing::error!(%error, "cannot move a directory into the quarantine"),
+            }
+        }
         if self.loss().is_some() {
             self.salvage(disk, &new).await?;
         }

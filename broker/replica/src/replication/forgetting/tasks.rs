@@ -86,7 +86,7 @@ impl SoleCopies {
 }
 
 /// Whether the partition's only complete replica is on this node.
-pub(crate) fn is_sole_copy(info: &PartitionInfo, node: NodeId) -> bool {
+fn is_sole_copy(info: &PartitionInfo, node: NodeId) -> bool {
     let complete = info.replicas.iter().copied().filter(|replica| !info.adding.contains(replica));
     complete.eq([node.0])
 }

@@ -4,6 +4,7 @@
 //! finished their removals.
 
 mod plan;
+pub mod quarantine;
 mod reclaim;
 
 use std::rc::Rc;
@@ -16,12 +17,13 @@ use thalweg_raft::{SoleVoter, raft_id};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::LogDescriptor;
-use thalweg_storage::store::Aside;
 use uuid::Uuid;
 
 pub use self::plan::Plan;
 pub(super) use self::plan::Reconciler;
 use self::plan::{Change, Local};
+pub(super) use self::reclaim::spare_segments;
+use super::screening::Foreign;
 use super::{ReplicaHost, in_sync, lifecycle, members, messages, screening, walk};
 use crate::partition::remote::{first_point, is_unseeded};
 
@@ -70,7 +72,9 @@ pub async fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
     // Images are published only from cluster level 6 on.
     host.store().allow_current_formats();
     screening::screen(host, &image);
-    Reconciler::plan(&host.replicas().reconciler, image, host).await
+    let mut plan = Reconciler::plan(&host.replicas().reconciler, image, host).await;
+    reclaim::prefer_offers(host, &mut plan).await;
+    plan
 }
 
 /// Changes and removes the existing replicas.
@@ -96,7 +100,7 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     let (mut recovered, mut aside) = (Vec::new(), Vec::new());
     for (group, change) in plan.changes.iter().copied() {
         match change {
-            Change::SetAside(reason) => aside.push((group, reason)),
+            Change::SetAside => aside.push(group),
             Change::Fence => replicas.screening.note_fenced(group),
             Change::Reopen => {
                 replicas.screening.release(group);
@@ -114,7 +118,7 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
 
     recovered.extend(replicas.restarts.take());
     reopen(host, image, recovered).await;
-    set_aside(host, aside).await;
+    set_aside(host, image, aside).await;
     walk(plan.changes.iter().map(|(group, _)| *group).collect(), &mut |group| {
         if host.store().log(group).is_none() {
             replicas.screening.release(group);
@@ -135,13 +139,12 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
 /// Creates the missing replicas, and waits until the partitions without other replicas serve.
 pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
     let image = &plan.image;
-    let newly_lost = plan.lost.iter().filter(|group| !is_reclaiming(host, **group));
-    for (topic, index) in newly_lost.filter_map(|group| image.groups.get(group)) {
+    for (topic, index) in plan.lost.iter().filter_map(|group| image.groups.get(group)) {
         tracing::warn!(%topic, partition = index.0, "this replica was lost with its data directory");
     }
 
     reclaim::schedule(host, plan);
-    for group in plan.lost.iter().chain(&plan.creations).copied().filter(|group| host.store().log(*group).is_none()) {
+    for group in plan.creations.iter().copied().filter(|group| host.store().log(*group).is_none()) {
         if host.is_stopping() {
             // Any core may have left a log that was to be set aside, in this replica's directory.
             return;
@@ -167,54 +170,36 @@ pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
 }
 
 fn remove(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
-    match image.partition_of_group(group) {
-        Some(info) if host.descriptor(group).is_some_and(|log| log.incarnation < info.recovery.incarnation) => {
-            tracing::warn!(%group, "removing a replica from before the partition's recovery");
-        }
-        Some(_) => tracing::info!(%group, "removing a replica that was reassigned to another node"),
-        None => {}
+    if image.partition_of_group(group).is_some() {
+        tracing::info!(%group, "removing a replica that was reassigned to another node");
     }
     host.store().remove(group);
 }
 
-/// Retries until it succeeds, because a later replica could reuse the directory. Only a full drive costs a fenced log:
-/// its replacement needs the space.
-async fn set_aside(host: &impl ReplicaHost, mut replicas: Vec<(GroupId, Aside)>) {
-    while !replicas.is_empty() && !host.is_stopping() {
-        let results = host.store().set_aside(&replicas).await;
-        for ((group, reason), result) in std::mem::take(&mut replicas).into_iter().zip(results) {
-            match (result, reason) {
-                (Ok(None), _) => {}
-                (Ok(Some(dir)), Aside::Stray) => tracing::warn!(
-                    dir = %dir.display(),
-                    "the recovered metadata lacks this replica: its records are kept aside; read them with `thalweg log dump`"
-                ),
-                (Ok(Some(dir)), Aside::Fenced(_)) => tracing::warn!(
-                    dir = %dir.display(),
-                    "a replica from before the partition's recovery is kept aside until its replacement has caught up"
-                ),
-                (Err(error @ StorageError::SyncFailed { .. }), _) => return host.fail_storage(error),
-                (Err(error), Aside::Fenced(_)) if error.is_disk_full() => {
-                    tracing::warn!(%group, %error, "removing a replica from before the partition's recovery");
-                    host.store().remove(group);
+/// Retries until it succeeds, because a later replica could reuse the directory. On a full drive, a log that only its
+/// own replacement waits for stays closed until a later plan, so that deletions can free space.
+async fn set_aside(host: &impl ReplicaHost, image: &ClusterImage, mut groups: Vec<GroupId>) {
+    let holds_own_place = |group| {
+        image.groups.contains_key(&group) && host.replicas().screening.foreign(group) != Some(Foreign::Partition)
+    };
+    while !groups.is_empty() && !host.is_stopping() {
+        let results = host.store().set_aside(&groups).await;
+        for (group, result) in std::mem::take(&mut groups).into_iter().zip(results) {
+            match result {
+                Ok(()) => {}
+                Err(error @ StorageError::SyncFailed { .. }) => return host.fail_storage(error),
+                Err(error) if error.is_disk_full() && holds_own_place(group) => {
+                    postpone_for_space(host, image, group, &error);
                 }
-                (Err(error), _) => {
-                    tracing::error!(%group, %error, "cannot set a replica aside; retrying");
-                    replicas.push((group, reason));
+                Err(error) => {
+                    tracing::error!(%group, %error, "cannot move a replica into the quarantine; retrying");
+                    groups.push(group);
                 }
             }
         }
-        if !replicas.is_empty() {
+        if !groups.is_empty() {
             host.sleep(REMOVAL_RETRY_INTERVAL).await;
         }
-    }
-}
-
-/// Deletes the fenced logs that were set aside and are replaced, or all of them if a drive is full.
-pub(super) fn delete_fenced(host: &impl ReplicaHost) {
-    let (replicas, image, is_full) = (host.replicas(), host.metadata(), host.store().is_disk_full());
-    if replicas.is_reconciled() {
-        host.store().delete_fenced(|group, by| is_full || plan::is_replaced(&image, replicas.node, group, by));
     }
 }
 
@@ -274,7 +259,6 @@ fn describe(
     })
 }
 
-/// A lost replica gets at most a closed copy of its segments.
 async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Result<(), StorageError> {
     let (me, directory) = (host.replicas().node.0, host.directory_id());
     let Some(info) = image.partition_of_group(group) else { return Ok(()) };
@@ -295,10 +279,6 @@ async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
         begin_incarnation(host, image, group);
         reopen(host, image, vec![group]).await;
         return Ok(());
-    }
-    if info.kept_of.contains(&me) {
-        // The recovery could not see how far the segments of a lost log reach. They may be the last copy of records.
-        host.store().spare_orphan(group, &descriptor).await?;
     }
     let log = lifecycle::create(host, group, descriptor).await?;
     lifecycle::open(host, log);

@@ -10,7 +10,6 @@ use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo, Seat, Topic}
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_storage::log::LogDescriptor;
-use thalweg_storage::store::Aside;
 use uuid::Uuid;
 
 use super::reclaim::Reclaims;
@@ -37,8 +36,8 @@ pub(super) trait Local {
 /// A step that needs no other core. These come first, because a recreated topic reuses its directory names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Change {
-    /// Remove the replica, but keep its files under another name.
-    SetAside(Aside),
+    /// Remove the replica, and move its records into the quarantine.
+    SetAside,
     Remove,
     /// Close a replica of another incarnation, and keep its log in case the current replicas fail.
     Fence,
@@ -142,18 +141,18 @@ impl Reconciler {
             (Some(_), Some(Foreign::Partition)) => {
                 // This log has occupied the group id, so the node has never voted in the image's group.
                 self.plan_creation(plan, group, false, local);
-                Change::SetAside(Aside::Stray)
+                Change::SetAside
             }
             (Some(info), Some(Foreign::Incarnation)) => {
                 // A recovery can keep this log until a current leader has admitted its replacement.
                 let is_suspect = is_suspect || plan.crosses_recovery();
                 let is_replaced = self.plan_creation(plan, group, is_suspect, local);
                 let may_be_kept = !is_replaced && info.holders().contains(&me);
-                if may_be_kept { Change::Fence } else { Change::SetAside(Aside::Stray) }
+                if may_be_kept { Change::Fence } else { Change::SetAside }
             }
             (None, _) | (_, None) => {
                 let change = change_after_recoveries(plan, group, log.incarnation, local);
-                if matches!(change, Change::Remove | Change::SetAside(_)) {
+                if matches!(change, Change::Remove | Change::SetAside) {
                     self.plan_creation(plan, group, is_suspect, local);
                 }
                 change
@@ -238,14 +237,15 @@ fn change_for(info: Option<&PartitionInfo>, own: Incarnation, local: &impl Local
         (true, false) if has_forgotten => Change::Remove,
         (true, false) => Change::Configure,
         (true, true) if info.is_recovered_from(me, local.directory()) => Change::Recover,
-        (true, true) => Change::SetAside(Aside::Fenced(info.recovery.incarnation)),
         (false, true) if !is_complete(info) => Change::Fence,
-        (false, _) => Change::Remove,
+        // The recovery gave up whatever only this log has.
+        (_, true) => Change::SetAside,
+        (false, false) => Change::Remove,
     }
 }
 
 /// Whether the partition has all its replicas.
-fn is_complete(info: &PartitionInfo) -> bool {
+pub(super) fn is_complete(info: &PartitionInfo) -> bool {
     info.kept_of.is_empty() && !info.is_reassigning()
 }
 
@@ -260,8 +260,7 @@ fn change_after_recoveries(plan: &Plan, group: GroupId, own: Incarnation, local:
         |image: &ClusterImage| image.partition_of_group(group).is_some_and(|info| info.recovery.is_closed());
 
     match change_for(info, own, local) {
-        Change::Remove | Change::SetAside(_) if is_lost_incarnation => Change::SetAside(Aside::Stray),
-        Change::Remove if is_lost_replica => Change::SetAside(Aside::Stray),
+        Change::Remove if is_lost_incarnation || is_lost_replica => Change::SetAside,
         Change::Configure if plan.crosses_recovery() && local.is_fenced(group) => Change::Reopen,
         Change::Configure if is_closed(&plan.before) && !is_closed(image) => Change::Reopen,
         change => change,
@@ -270,14 +269,6 @@ fn change_after_recoveries(plan: &Plan, group: GroupId, own: Incarnation, local:
 
 fn place_of(info: &PartitionInfo, node: i32) -> Option<(Seat, Incarnation)> {
     Some((*info.seat(node)?, info.recovery.incarnation))
-}
-
-/// Whether a fenced log on `node` may be deleted, because its replacement is complete or its topic was deleted. If a
-/// second recovery interrupted the replacement, the log stays: it may have more records than the partition.
-pub(super) fn is_replaced(image: &ClusterImage, node: NodeId, group: GroupId, replaced_by: Incarnation) -> bool {
-    let Some(info) = image.partition_of_group(group) else { return !image.may_be_lost_history(group, node.0) };
-    let has_caught_up = info.target().contains(&node.0) && !info.adding.contains(&node.0);
-    info.recovery.incarnation == replaced_by && (has_caught_up || is_complete(info))
 }
 
 fn obstacle(image: &ClusterImage, info: &PartitionInfo, local: &impl Local) -> Option<Obstacle> {

@@ -1,25 +1,26 @@
-//! Gives a replica without a log a copy of the segments that its lost log has left.
-//!
-//! Two kinds of replicas get one: a replica that a recovery has kept, and a lost sole copy that is being reassigned.
-//! An added replica may have more records than the latter, so its copy stays closed until a recovery chooses.
+//! Gives the replica that a recovery has kept a copy of its node's spare segments: those that its lost log has left, or
+//! an entry of the quarantine that an operator has offered.
 //!
 //! The image and the files decide this, and no accepted loss, so any later start continues an unfinished copy.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
-use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_raft_types::{GroupId, Incarnation, Term};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::LogDescriptor;
+use thalweg_storage::log::{LogDescriptor, LogPoint};
+use thalweg_storage::quarantine::Span;
+use thalweg_storage::store::losses::Gaps;
 
-use super::{Plan, describe};
+use super::{Change, Plan, describe};
+use crate::partition::remote::first_point;
 use crate::replication::ReplicaHost;
-use crate::replication::forgetting::is_sole_copy;
 
 /// A core's replicas that lack their copies.
 #[derive(Default)]
 pub(super) struct Reclaims {
-    /// Their copies are running, or wait for their turn, for room or for a drive.
+    /// Their copies are running, or wait for their turn or for room.
     due: BTreeSet<GroupId>,
     /// The recoveries from before this start that wait for a dead drive. It was in use when they were chosen, and may
     /// have their segments. Only a further recovery gives those up.
@@ -33,6 +34,46 @@ impl Reclaims {
 
     pub(super) fn is_held(&self, info: &PartitionInfo) -> bool {
         self.held.get(&info.group) == Some(&info.recovery.incarnation)
+    }
+}
+
+/// The segments from which a recovery that keeps this node would continue, in place of its log.
+///
+/// # Errors
+/// When the disk fails.
+pub(in crate::replication) async fn spare_segments(
+    host: &impl ReplicaHost,
+    image: &ClusterImage,
+    group: GroupId,
+) -> Result<Option<Span>, StorageError> {
+    let Some((name, index)) = image.groups.get(&group) else { return Ok(None) };
+    let Some(topic) = image.topic(name) else { return Ok(None) };
+    // A restored partition continues from the remote store.
+    if first_point(topic.origin.as_deref(), *index) != LogPoint::default() {
+        return Ok(None);
+    }
+
+    let directory_name = OsString::from(format!("{name}-{index}"));
+    let found = host.store().spare_segments(group, &directory_name, *topic.id.as_bytes()).await?;
+    let Some((span, log)) = found.zip(host.store().log(group)) else { return Ok(found) };
+
+    let log = log.borrow();
+    let ends_later = (Term::from(span.epoch), span.end) > (log.last_term(), log.next_offset());
+    let is_better = ends_later && span.start <= log.log_start_offset();
+    Ok(is_better.then_some(span))
+}
+
+/// Replaces the kept logs that have less than an offered entry.
+pub(super) async fn prefer_offers(host: &impl ReplicaHost, plan: &mut Plan) {
+    for (group, change) in plan.changes.iter_mut().filter(|(_, change)| *change == Change::Recover) {
+        match spare_segments(host, &plan.image, *group).await {
+            Ok(None) => {}
+            Ok(Some(_)) => {
+                *change = Change::SetAside;
+                plan.creations.push(*group);
+            }
+            Err(error) => tracing::error!(%group, %error, "cannot read the quarantine: the replica's own log is kept"),
+        }
     }
 }
 
@@ -56,10 +97,6 @@ pub(super) fn schedule(host: &impl ReplicaHost, plan: &Plan) {
             reclaims.due.insert(info.group);
         }
     }
-
-    let lost = plan.lost.iter().filter_map(without_log);
-    let reassigned = lost.filter(|info| is_sole_copy(info, me) && !info.adding.is_empty());
-    reclaims.due.extend(reassigned.map(|info| info.group));
 }
 
 fn report_held(image: &ClusterImage, group: GroupId) {
@@ -74,17 +111,13 @@ fn report_held(image: &ClusterImage, group: GroupId) {
 pub(super) async fn copy(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Result<(), StorageError> {
     let Some(info) = image.partition_of_group(group) else { return Ok(()) };
     let Some(mut descriptor) = describe(host, image, info, LogDescriptor::NEVER_VOTES) else { return Ok(()) };
+    let Some(topic) = image.topic(&descriptor.topic) else { return Ok(()) };
+    // The recovery begins its incarnation in this log.
+    descriptor.incarnation = Incarnation::ZERO;
 
-    if info.is_recovered_from(host.replicas().node.0, host.directory_id()) {
-        // The recovery begins its incarnation in this log.
-        descriptor.incarnation = Incarnation::ZERO;
-    } else if !host.settings().lost_dirs.is_empty() || host.store().has_returned_cores().await? {
-        // The whole log may return with a drive, and then needs its segments in their place.
-        host.replicas().reconciler.borrow_mut().postpone(group);
-        return Ok(());
-    }
-
-    host.store().reclaim_orphan(group, &descriptor).await?;
+    let is_compacted = host.settings().topic_config(&topic.configs).cleanup_policy.compact;
+    let gaps = if is_compacted { Gaps::Compacted } else { Gaps::Lost };
+    host.store().reclaim_orphan(group, &descriptor, gaps).await?;
     host.replicas().reconciler.borrow_mut().reclaims.due.remove(&group);
     Ok(())
 }

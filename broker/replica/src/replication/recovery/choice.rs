@@ -33,7 +33,14 @@ pub struct LogEnd {
     pub current_term: u64,
     pub leads: bool,
     pub is_damaged: bool,
+    /// Its drive is dead, or does not complete writes.
     pub is_on_dead_drive: bool,
+    /// Its node has missing or older files, so the log may lack records that it has acknowledged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_forgotten: bool,
+    /// The node has no log, or a worse one, and would continue from segments. They have no index.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_segments: bool,
 }
 
 /// The reason why a partition is not recovered.
@@ -99,7 +106,8 @@ pub(super) fn choose(info: &PartitionInfo, holdings: &[(i32, Holding)], wanted: 
         // A higher incarnation belongs to a lost line of the metadata.
         let is_current =
             |end: LogEnd| end.incarnation == info.recovery.incarnation.0 && end.term >= info.recovery.term.0;
-        let rank = |end: LogEnd| (!end.is_on_dead_drive, is_current(end), end.term, end.index, !end.is_damaged);
+        let rank =
+            |end: LogEnd| (!end.is_on_dead_drive, is_current(end), end.term, end.offset, end.index, !end.is_damaged);
         // Ties go to the first in the replica list.
         let best = logs(holdings).min_by_key(|(_, end)| Reverse(rank(*end)));
         return best.map(|(node, _)| node).ok_or(Refusal::NoReplica);

@@ -18,7 +18,7 @@ use std::time::Duration;
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, MEMBER_COMMANDS_MAX};
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::{GroupId, Incarnation, Limit};
+use thalweg_raft_types::{GroupId, Incarnation, Limit, Term};
 use thalweg_reactor::join_all;
 
 use self::choice::UncleanElections;
@@ -36,6 +36,9 @@ const UNCLEAN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A caller waits this long for the comparison with the remote store, which then goes on without it.
 const STORE_TIME_MAX: Duration = Duration::from_secs(8);
+
+/// A replica whose drive needs longer for its pending writes counts as on a dead drive.
+const SYNC_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// What this core has of a group. A fenced replica counts.
 pub fn holding(host: &impl ReplicaHost, group: GroupId) -> Holding {
@@ -57,6 +60,40 @@ pub fn holding(host: &impl ReplicaHost, group: GroupId) -> Holding {
         leads: host.replicas().leads(group),
         is_damaged: host.store().is_damaged(group),
         is_on_dead_drive: log.is_on_dead_drive(),
+        has_forgotten: log.descriptor().has_forgotten(),
+        is_segments: false,
+    })
+}
+
+/// What a recovery that keeps this core's replica would continue from, even after a crash.
+pub async fn durable_holding(host: &impl ReplicaHost, group: GroupId) -> Holding {
+    let own = match holding(host, group) {
+        Holding::Log(end) if !end.leads => Some(end),
+        Holding::Nothing => None,
+        other => return other,
+    };
+    if let Some(end) = own
+        && !matches!(host.within(SYNC_TIME_MAX, host.store().sync()).await, Some(Ok(())))
+    {
+        return Holding::Log(LogEnd { is_on_dead_drive: true, ..end });
+    }
+
+    let image = host.metadata();
+    let span = match reconcile::spare_segments(host, &image, group).await {
+        Ok(Some(span)) => span,
+        Err(_) if own.is_none() => return Holding::Unknown,
+        Ok(None) | Err(_) => return own.map_or(Holding::Nothing, Holding::Log),
+    };
+    let term = Term::from(span.epoch);
+    let recovery = image.partition_of_group(group).map(|info| info.recovery).unwrap_or_default();
+    let incarnation = if term >= recovery.term { recovery.incarnation } else { Incarnation::ZERO };
+    Holding::Log(LogEnd {
+        term: term.0,
+        offset: span.end.0,
+        incarnation: incarnation.0,
+        current_term: own.map_or(term.0, |end| end.current_term.max(term.0)),
+        is_segments: true,
+        ..LogEnd::default()
     })
 }
 
@@ -112,6 +149,14 @@ async fn begin(host: &impl ReplicaHost, group: GroupId, node: Option<i32>, sourc
     let ((topic, index), info) =
         image.groups.get(&group).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
     let holdings = survey(host, &image, info).await;
+    // A node that runs may have the most recent replica, so only an operator can choose without its report.
+    let is_awaited =
+        |(holder, holding): &&(i32, Holding)| *holding == Holding::Unknown && host.is_node_up(NodeId(*holder));
+    if let Some((silent, _)) = holdings.iter().find(is_awaited)
+        && node.is_none()
+    {
+        return Err(Refusal::Unreachable(*silent));
+    }
     let node = choice::choose(info, &holdings, node)?;
     let command = choice::command(&image, group, node, &holdings, sources)?;
     tracing::warn!(%topic, partition = index.0, node, replicas = ?info.replicas, "unclean election: keeping only this replica; records that it lacks are lost");

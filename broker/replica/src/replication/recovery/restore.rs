@@ -1,6 +1,7 @@
 //! Decides where a recovered partition gets its other replicas back. Sans-IO.
 //!
 //! Each former node gets a replica as soon as it is up. A node that has left, is leaving or stays down is replaced.
+//! So is one without room for its replica, if another node can take that.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -36,7 +37,10 @@ impl Restoration {
     /// The target to propose, if any.
     pub(super) fn target(&self, image: &ClusterImage, info: &PartitionInfo) -> Option<Vec<i32>> {
         let (current, count) = (info.target(), info.kept_of.len());
-        let staying = |node: &&i32| !self.is_gone(image, **node);
+        let has_spare = self.substitute(image, info, &info.kept_of).is_some();
+        let needs_room = |node: i32| !info.replicas.contains(&node) || info.adding.contains(&node);
+        let is_crowded_out = |node: i32| has_spare && needs_room(node) && image.is_full(NodeId(node));
+        let staying = |node: &&i32| !self.is_gone(image, **node) && !is_crowded_out(**node);
         let is_placed = |node: &i32| current.contains(node) || !self.down_since.contains_key(node);
         let (mut target, awaited): (Vec<i32>, Vec<i32>) =
             info.kept_of.iter().filter(staying).partition(|node| is_placed(node));
@@ -67,7 +71,8 @@ impl Restoration {
     fn substitute(&self, image: &ClusterImage, info: &PartitionInfo, target: &[i32]) -> Option<i32> {
         let is_free = |broker: &&std::sync::Arc<Broker>| {
             let node = broker.node_id;
-            image.may_lead(NodeId(node)) && !self.down_since.contains_key(&node) && !target.contains(&node)
+            let has_room = !broker.is_full;
+            has_room && image.may_lead(NodeId(node)) && !self.down_since.contains_key(&node) && !target.contains(&node)
         };
         let in_rack = |broker: &Broker| {
             let others = target.iter().filter_map(|node| image.brokers.get(node));
@@ -127,6 +132,16 @@ mod tests {
         assert!(info(&image).lacks_replicas());
         assert_eq!(restore(&mut image, &[], Duration::ZERO), Some(vec![1, 2, 3]));
         assert!(info(&image).kept_of.is_empty());
+    }
+
+    #[test]
+    fn a_node_without_room_is_replaced_only_if_another_has_some() {
+        let mut image = recovered();
+        image.apply(Command::SetNodeFull { node_id: 1, is_full: true }).unwrap();
+        assert_eq!(restore(&mut image.clone(), &[], Duration::ZERO), Some(vec![2, 3, 4]));
+
+        image.apply(Command::SetNodeFull { node_id: 4, is_full: true }).unwrap();
+        assert_eq!(restore(&mut image, &[], Duration::ZERO), Some(vec![1, 2, 3]));
     }
 
     #[test]

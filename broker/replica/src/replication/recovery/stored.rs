@@ -6,8 +6,8 @@
 use bytes::{Bytes, BytesMut};
 use thalweg_messages::link::Stage;
 use thalweg_model::metadata::Topic;
-use thalweg_protocol::LeaderEpoch;
 use thalweg_protocol::records::{Marker, control, stamp};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 use thalweg_raft::{Membership, raft_id};
 use thalweg_raft_types::remote::RemoteChange;
 use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
@@ -41,7 +41,14 @@ pub(in crate::replication) async fn execute(
             relist(host, &log, &stored);
             log
         }
-        Order::Restart { stored, unfinished } => restart(host, &kept_log(host, group, term)?, *stored, &unfinished)?,
+        Order::Restart { stored, unfinished } => {
+            let old = kept_log(host, group, term)?;
+            if let Some(from) = first_unstored(&state_of(&old), &stored) {
+                let kept = host.store().quarantine_tail(&old, from).await;
+                kept.map_err(|error| OrderError::Unavailable(error.to_string()))?;
+            }
+            restart(host, &kept_log(host, group, term)?, *stored, &unfinished)?
+        }
     };
 
     host.store().sync().await.map_err(|error| OrderError::Unavailable(error.to_string()))?;
@@ -102,7 +109,7 @@ fn state_of(log: &LogRef) -> LogState {
         list_index: log.remote().applied(),
         open: Vec::new(),
         names_the_uncommitted: false,
-        starts_with_stray: log.starts_with_stray(),
+        starts_with_copy: log.starts_with_copy(),
     }
 }
 
@@ -157,6 +164,18 @@ fn restart(host: &impl ReplicaHost, old: &LogRef, stored: LogState, unfinished: 
         decided.for_each(|transaction| finish(host, &log, transaction));
     }
     Ok(log)
+}
+
+/// The first local offset at which the store has another leader's record, or none.
+fn first_unstored(own: &LogState, stored: &LogState) -> Option<KafkaOffset> {
+    let compared = own.local_start.max(stored.start)..own.end;
+    let epoch_starts = own.epochs.iter().chain(&stored.epochs).map(|(_, first)| *first);
+    let candidates = epoch_starts.chain([compared.start, stored.end]).filter(|offset| compared.contains(offset));
+    let differs = |offset: &KafkaOffset| {
+        let after = offset.plus(1);
+        *offset >= stored.end || own.epoch_before(after) != stored.epoch_before(after)
+    };
+    candidates.filter(differs).min()
 }
 
 fn is_mirror(topic: &Topic) -> bool {

@@ -4,6 +4,7 @@ use thalweg_messages::admin::AdminRequest;
 use thalweg_messages::diagnostics::DiagnosticsRequest;
 use thalweg_messages::link::{LinkRequest, LinkSpec, RemoteRequest, SwitchKind};
 use thalweg_messages::loss::{Consent, LossKind};
+use thalweg_messages::quarantine::QuarantineRequest;
 use thalweg_messages::remote::{Job, Source, StoreRequest};
 use thalweg_messages::spared::SparedRequest;
 use thalweg_messages::topics::SCHEMAS_TOPIC;
@@ -37,6 +38,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         AdminRequest::DeleteSchemas => Entry::topic("topic.delete", SCHEMAS_TOPIC),
         AdminRequest::KeepMetadata { node } => Entry::node("cluster.recover_metadata", *node),
         AdminRequest::Diagnostics(request) => return diagnostics_entry(request, this_node),
+        AdminRequest::Quarantine(request) => return quarantine_entry(request, this_node),
         AdminRequest::Link(request) => return link_entry(request),
         AdminRequest::Store(request) => return store_entry(request),
         AdminRequest::Nodes
@@ -54,6 +56,19 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         | AdminRequest::Metrics { .. }
         | AdminRequest::Audit(_) => return None,
     })
+}
+
+/// A reading is recorded once for each segment.
+fn quarantine_entry(request: &QuarantineRequest, this_node: i32) -> Option<Entry> {
+    let on = |action, path: &str| Entry::node(action, this_node).with("path", path);
+    match request {
+        QuarantineRequest::Read { path, segment, position: 0 } => {
+            Some(on("quarantine.read", path).with("segment", segment))
+        }
+        QuarantineRequest::Offer { path } => Some(on("quarantine.offer", path)),
+        QuarantineRequest::Delete { path, accept, .. } => Some(with_consent(on("quarantine.delete", path), accept)),
+        QuarantineRequest::List { .. } | QuarantineRequest::Segments { .. } | QuarantineRequest::Read { .. } => None,
+    }
 }
 
 fn with_consent(entry: Entry, consent: &Consent) -> Entry {

@@ -22,7 +22,7 @@ use thalweg_reactor::{join_all, unblock};
 use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recover_without_store};
 use thalweg_service::http::json::count_values;
 
-use super::{audit_log, diagnostics, links, passwords, spared, store};
+use super::{audit_log, diagnostics, links, passwords, quarantine, spared, store};
 use crate::audit::Entry;
 use crate::cores::Shared;
 use crate::handlers::audited;
@@ -183,6 +183,7 @@ fn authorize(view: &View, request: &AdminRequest) -> Result<(), ErrorCode> {
         | AdminRequest::Keep { .. }
         | AdminRequest::KeepMetadata { .. } => Operation::Alter,
         AdminRequest::Diagnostics(ref request) => diagnostics::operation(request),
+        AdminRequest::Quarantine(ref request) => quarantine::operation(request),
         AdminRequest::Link(ref request) => links::operation(request),
         AdminRequest::Store(ref request) => store::operation(request),
     })
@@ -222,6 +223,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             None => Ok(AdminReply::Relayed(Relayed::Absent)),
         },
         AdminRequest::Spared(request) => spared::answer(context, request).await,
+        AdminRequest::Quarantine(request) => quarantine::answer(context, request).await.map(AdminReply::Quarantine),
         AdminRequest::DeleteSchemas => delete_schemas(context).await.map(|()| AdminReply::Done),
         AdminRequest::Pinned => Ok(AdminReply::Pinned(context.report(|view| pinned(&view.image)).await)),
         AdminRequest::Redundancy => Ok(AdminReply::Redundancy(

@@ -23,6 +23,7 @@ pub(crate) mod k81_remove_raft_voter;
 pub(crate) mod k94_unregister_controller;
 mod links;
 mod passwords;
+mod quarantine;
 mod spared;
 mod store;
 

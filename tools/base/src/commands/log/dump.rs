@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_protocol::records::batches;
 
 use super::batch::BatchLine;
 use super::files::{self, DataFile, Kind, unreadable};
 use super::index;
 use super::object::{self, Item, PartLine};
-use super::segment::{Next, Reader};
+use super::segment::{Batch, Next, Reader};
 use super::wal;
 use crate::escape::{printable, printable_lines};
 use crate::failure::Failure;
@@ -177,4 +178,55 @@ fn checkpoint(file: &DataFile, out: &mut Out) -> Result<usize, Failure> {
     let (line, damaged) = wal::CheckpointLine::of(file);
     out.item(file, line, wal::CheckpointLine::text)?;
     Ok(usize::from(damaged))
+}
+
+/// Prints the records of segments that arrive in pieces.
+pub struct BatchPrinter {
+    json: bool,
+    /// The start of a batch whose end has not arrived.
+    pending: Vec<u8>,
+    position: u64,
+    damaged: usize,
+}
+
+impl BatchPrinter {
+    pub const fn new(global: &Global) -> Self {
+        Self { json: global.json, pending: Vec::new(), position: 0, damaged: 0 }
+    }
+
+    /// Prints the batches that this piece completes.
+    pub fn print(&mut self, file: &Path, piece: &[u8]) -> Result<(), Failure> {
+        self.pending.extend_from_slice(piece);
+        let mut printed_bytes = 0;
+        for view in batches(&self.pending).map_while(Result::ok) {
+            let bytes = self.pending.iter().skip(printed_bytes).take(view.header.size_bytes()).copied().collect();
+            let batch = Batch { position: self.position + printed_bytes as u64, header: view.header, bytes };
+            let line = BatchLine::new(&batch, true);
+            self.damaged += usize::from(line.is_damaged());
+            let text = if self.json {
+                json_line(&Line { file, item: line })?
+            } else {
+                printable_lines(&line.text()).to_string()
+            };
+            writeln!(io::stdout(), "{text}").map_err(|error| Failure::output(&error))?;
+            printed_bytes += view.header.size_bytes();
+        }
+        self.pending.drain(..printed_bytes);
+        self.position += printed_bytes as u64;
+        Ok(())
+    }
+
+    pub fn end_segment(&mut self, file: &Path) {
+        if self.pending.iter().any(|byte| *byte != 0) {
+            let rest_bytes = self.pending.len();
+            crate::progress::note(format!("warning: the last {rest_bytes} B of {} are no whole batch", file.display()));
+        }
+        self.pending.clear();
+        self.position = 0;
+    }
+
+    /// Fails if a batch was damaged.
+    pub fn finish(self) -> Result<(), Failure> {
+        if self.damaged > 0 { Err(Failure::new("there are damaged batches")) } else { Ok(()) }
+    }
 }

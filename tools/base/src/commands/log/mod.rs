@@ -12,6 +12,7 @@ mod wal;
 
 use clap::Subcommand;
 
+pub use self::dump::BatchPrinter;
 use crate::failure::Failure;
 use crate::global::Global;
 

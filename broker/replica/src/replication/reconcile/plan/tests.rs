@@ -82,10 +82,6 @@ impl Node {
         self.image.partition_of_group(GROUP).unwrap()
     }
 
-    fn replacement(&self) -> Change {
-        Change::SetAside(Aside::Fenced(self.info().recovery.incarnation))
-    }
-
     fn recover_from(&self, node_id: i32) -> Command {
         let assigned = self.info().assigned;
         Command::RecoverPartition {
@@ -126,22 +122,18 @@ fn the_kept_replica_recovers_and_the_others_are_fenced_until_they_are_assigned_a
     let (mut kept, mut other) = (Node::with_replica(1), Node::with_replica(2));
     assert_eq!(kept.after([kept.recover_from(1)]), (vec![Change::Recover], vec![]));
     assert_eq!(other.after([other.recover_from(1)]), (vec![Change::Fence], vec![]));
-    assert_eq!(other.after(restore()), (vec![other.replacement()], vec![GROUP]));
+    assert_eq!(other.after(restore()), (vec![Change::SetAside], vec![GROUP]));
 }
 
 #[test]
-fn a_fenced_log_is_kept_until_its_replacement_has_caught_up() {
+fn a_fenced_log_is_set_aside_when_its_partition_is_complete_without_its_node() {
     let mut node = Node::with_replica(2);
-    node.after([node.recover_from(1)].into_iter().chain(restore()));
-    let (incarnation, assigned) = (node.info().recovery.incarnation, node.info().assigned);
-    let may_delete = |node: &Node| is_replaced(&node.image, NodeId(2), GROUP, incarnation);
-    assert!(!may_delete(&node));
-    node.after([Command::FinishReassignment { id: TOPIC, partition: 0, assigned }]);
-    assert!(may_delete(&node));
-    node.after([node.recover_from(2)]);
-    assert!(!may_delete(&node));
-    node.after([Command::DeleteTopic { id: TOPIC }]);
-    assert!(may_delete(&node));
+    node.after([node.recover_from(1), register(4)]);
+    let (id, partition) = (TOPIC, 0);
+    node.after([Command::ReassignPartition { id, partition, replicas: Some(vec![1, 3, 4]), assigned: None }]);
+
+    let assigned = node.info().assigned;
+    assert_eq!(node.after([Command::FinishReassignment { id, partition, assigned }]), (vec![Change::SetAside], vec![]));
 }
 
 #[test]
@@ -176,7 +168,7 @@ fn a_log_whose_group_id_the_recovered_metadata_gave_to_another_partition_is_set_
     for (commands, creations) in cases {
         let mut node = Node::new(2);
         node.logs.insert(GROUP, Incarnation::ZERO);
-        assert_eq!(node.after(commands), (vec![Change::SetAside(Aside::Stray)], creations));
+        assert_eq!(node.after(commands), (vec![Change::SetAside], creations));
     }
 }
 
@@ -191,7 +183,7 @@ fn a_log_with_other_founders_is_set_aside_although_the_image_lacks_its_fork() {
     let second_recovery = Command::GoOnAlone { generation, voted: Vec::new(), agreed_group: Some(GROUP.0) };
 
     let (changes, _) = node.after([create, second_recovery]);
-    assert_eq!(changes, [Change::SetAside(Aside::Stray)]);
+    assert_eq!(changes, [Change::SetAside]);
 }
 
 /// Node 2, after a lost line of the metadata has recovered the partition from it.
@@ -211,7 +203,7 @@ fn a_log_of_a_lost_incarnation_is_set_aside_when_its_replacement_is_admitted() {
 
     let reseat = Command::ReseatReplica { id: TOPIC, partition: 0, node_id: 2, directory_id: DIRECTORY };
     let [_, admit] = restore();
-    assert_eq!(node.after([reseat, admit]), (vec![Change::SetAside(Aside::Stray)], vec![GROUP]));
+    assert_eq!(node.after([reseat, admit]), (vec![Change::SetAside], vec![GROUP]));
 }
 
 #[test]
@@ -225,7 +217,7 @@ fn a_log_of_a_lost_incarnation_can_be_kept() {
 fn a_log_of_a_lost_incarnation_outlives_a_recovery_from_another_node() {
     let mut node = with_lost_incarnation();
     let steps = node.after([recover_metadata(), node.recover_from(1)].into_iter().chain(restore()));
-    assert_eq!(steps, (vec![Change::SetAside(Aside::Stray)], vec![GROUP]));
+    assert_eq!(steps, (vec![Change::SetAside], vec![GROUP]));
 }
 
 #[test]
@@ -239,7 +231,7 @@ fn a_replica_that_only_a_lost_line_fenced_opens_again() {
 fn a_node_that_skips_the_images_in_which_it_was_unlisted_still_replaces_its_replica() {
     let mut node = Node::with_replica(2);
     let steps = node.after([node.recover_from(1)].into_iter().chain(restore()));
-    assert_eq!(steps, (vec![node.replacement()], vec![GROUP]));
+    assert_eq!(steps, (vec![Change::SetAside], vec![GROUP]));
 }
 
 #[test]

@@ -1,0 +1,286 @@
+//! `thalweg quarantine`: the records that nodes keep because their partitions may lack them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clap::{ArgGroup, Args, Subcommand};
+use serde::Serialize;
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::loss::Losses;
+use thalweg_messages::quarantine::{QuarantineReply, QuarantineRequest, Quarantined};
+use thalweg_tools_base::commands::log::BatchPrinter;
+use thalweg_tools_base::consent::{self, Accept};
+
+use crate::cli::Global;
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::output::Table;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List the entries of all nodes
+    List(Selection),
+    /// Print an entry's records, or save its segments
+    Read(ReadArguments),
+    /// Let `cluster recover` continue a partition without a leader from an entry
+    Offer(Place),
+    /// Delete entries for good
+    Empty(EmptyArguments),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Selection {
+    /// Only this node's entries
+    #[arg(long)]
+    node: Option<i32>,
+    /// Only this topic's entries
+    #[arg(long)]
+    topic: Option<String>,
+    /// Only the entry with this path
+    #[arg(long, requires = "node")]
+    path: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Place {
+    /// The entry's path, as listed
+    path: String,
+    /// The node that has the entry
+    #[arg(long)]
+    node: i32,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ReadArguments {
+    #[command(flatten)]
+    place: Place,
+    /// Save the segments in this directory, in Kafka's format
+    #[arg(long, value_name = "DIRECTORY")]
+    to: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("which").args(["node", "topic", "all"]).multiple(true).required(true)))]
+pub(crate) struct EmptyArguments {
+    #[command(flatten)]
+    selection: Selection,
+    /// The entries of all nodes and topics
+    #[arg(long, conflicts_with_all = ["node", "topic"])]
+    all: bool,
+    /// Delete them; the default is a dry run
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    accept: Accept,
+}
+
+#[derive(Serialize)]
+struct Listed {
+    node: i32,
+    #[serde(flatten)]
+    entry: Quarantined,
+}
+
+#[derive(Default, Serialize)]
+struct Listing {
+    entries: Vec<Listed>,
+    /// The nodes whose entries are unknown, with the reasons.
+    unread: BTreeMap<i32, String>,
+}
+
+pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
+    let mut cluster = Cluster::connect(global)?;
+    match command {
+        Command::List(selection) => {
+            let listing = list(&mut cluster, selection)?;
+            global.output().emit(&listing, text_of)?;
+            check_complete(&listing)
+        }
+        Command::Read(arguments) => read(global, &mut cluster, arguments),
+        Command::Offer(Place { path, node }) => {
+            ask(&mut cluster, *node, QuarantineRequest::Offer { path: path.clone() })?;
+            let text =
+                format!("node {node} reports this entry to `thalweg cluster recover`, unless its replica has more\n");
+            global.output().emit(&BTreeMap::from([("offered", path)]), |_| text.clone())
+        }
+        Command::Empty(arguments) => empty(global, &mut cluster, arguments),
+    }
+}
+
+fn ask(cluster: &mut Cluster, node: i32, request: QuarantineRequest) -> Result<QuarantineReply, Failure> {
+    match cluster.node(node)?.call_admin(&AdminRequest::Quarantine(request))? {
+        Some(AdminReply::Quarantine(reply)) => Ok(reply),
+        Some(AdminReply::Refused { code, message }) => {
+            Err(Failure::refused("the node has refused the request", code, Some(&message)))
+        }
+        _ => Err(misfit()),
+    }
+}
+
+fn misfit() -> Failure {
+    Failure::new("the broker's reply does not fit the request")
+}
+
+fn list(cluster: &mut Cluster, selection: &Selection) -> Result<Listing, Failure> {
+    let nodes = match selection.node {
+        Some(node) => vec![node],
+        None => cluster.nodes()?.1.iter().map(|broker| broker.broker_id.0).collect(),
+    };
+
+    let mut listing = Listing::default();
+    for node in nodes {
+        match entries_of(cluster, node) {
+            Ok(entries) => listing.entries.extend(entries.into_iter().map(|entry| Listed { node, entry })),
+            Err(failure) => drop(listing.unread.insert(node, failure.to_string())),
+        }
+    }
+    listing.entries.retain(|Listed { entry, .. }| {
+        let has_topic = selection.topic.is_none() || entry.topic == selection.topic;
+        has_topic && selection.path.as_ref().is_none_or(|path| *path == entry.path)
+    });
+    Ok(listing)
+}
+
+fn entries_of(cluster: &mut Cluster, node: i32) -> Result<Vec<Quarantined>, Failure> {
+    let mut entries: Vec<Quarantined> = Vec::new();
+    loop {
+        let after = entries.last().map(|entry| entry.path.clone());
+        match ask(cluster, node, QuarantineRequest::List { after })? {
+            QuarantineReply::Entries(page) if page.is_empty() => return Ok(entries),
+            QuarantineReply::Entries(page) => entries.extend(page),
+            _ => return Err(misfit()),
+        }
+    }
+}
+
+fn check_complete(listing: &Listing) -> Result<(), Failure> {
+    if listing.unread.is_empty() {
+        return Ok(());
+    }
+    let reasons: Vec<String> = listing.unread.iter().map(|(node, why)| format!("node {node}: {why}")).collect();
+    Err(Failure::new(format!("some quarantines are unknown: {}", reasons.join("; "))))
+}
+
+fn text_of(listing: &Listing) -> String {
+    if listing.entries.is_empty() {
+        return "no entry was found\n".to_owned();
+    }
+
+    let number = |value: Option<i64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
+    let mut table = Table::new(["node", "topic", "partition", "start", "end", "epoch", "bytes", "remark", "path"]);
+    for Listed { node, entry } in &listing.entries {
+        table.row([
+            node.to_string(),
+            entry.topic.clone().unwrap_or_else(|| "-".to_owned()),
+            number(entry.partition.map(i64::from)),
+            number(entry.start_offset),
+            number(entry.end_offset),
+            number(entry.epoch.map(i64::from)),
+            entry.size_bytes.to_string(),
+            remark_on(entry).to_owned(),
+            entry.path.clone(),
+        ]);
+    }
+    table.render()
+}
+
+const fn remark_on(entry: &Quarantined) -> &'static str {
+    if entry.topic.is_none() {
+        "write-ahead log"
+    } else if entry.is_topic_gone {
+        "topic is gone"
+    } else if entry.is_offered {
+        "offered"
+    } else {
+        "-"
+    }
+}
+
+fn read(global: &Global, cluster: &mut Cluster, arguments: &ReadArguments) -> Result<(), Failure> {
+    let place = &arguments.place;
+    let request = QuarantineRequest::Segments { path: place.path.clone() };
+    let QuarantineReply::Segments(segments) = ask(cluster, place.node, request)? else { return Err(misfit()) };
+
+    let mut printer = BatchPrinter::new(global);
+    for segment in segments {
+        let name = PathBuf::from(format!("{segment:020}.log"));
+        if let Some(dir) = &arguments.to {
+            save(cluster, place, segment, &dir.join(name))?;
+        } else {
+            download(cluster, place, segment, |piece| printer.print(&name, piece))?;
+            printer.end_segment(&name);
+        }
+    }
+    printer.finish()
+}
+
+fn save(cluster: &mut Cluster, place: &Place, segment: i64, path: &Path) -> Result<(), Failure> {
+    let unwritable = |error: std::io::Error| Failure::new(format!("cannot write {}: {error}", path.display()));
+    fs::create_dir_all(path.parent().unwrap_or(path)).map_err(unwritable)?;
+    let mut file = File::create_new(path).map_err(unwritable)?;
+    download(cluster, place, segment, |piece| file.write_all(piece).map_err(unwritable))?;
+    // The operator may empty the quarantine next.
+    file.sync_all().map_err(unwritable)
+}
+
+fn download(
+    cluster: &mut Cluster,
+    place: &Place,
+    segment: i64,
+    mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut position = 0;
+    loop {
+        let request = QuarantineRequest::Read { path: place.path.clone(), segment, position };
+        let QuarantineReply::Piece(text) = ask(cluster, place.node, request)? else { return Err(misfit()) };
+        let piece = STANDARD.decode(text).map_err(|_| misfit())?;
+        if piece.is_empty() {
+            return Ok(());
+        }
+        take(&piece)?;
+        position += piece.len() as u64;
+    }
+}
+
+#[derive(Serialize)]
+struct Emptied {
+    #[serde(flatten)]
+    listing: Listing,
+    losses: Losses,
+    deleted: bool,
+}
+
+fn empty(global: &Global, cluster: &mut Cluster, arguments: &EmptyArguments) -> Result<(), Failure> {
+    let listing = list(cluster, &arguments.selection)?;
+    let losses: Losses = listing.entries.iter().map(|listed| listed.entry.loss()).collect();
+
+    if arguments.execute {
+        let accept = arguments.accept.consent();
+        losses.check(&accept)?;
+        for Listed { node, entry } in &listing.entries {
+            let path = entry.path.clone();
+            ask(
+                cluster,
+                *node,
+                QuarantineRequest::Delete { path, size_bytes: entry.size_bytes, accept: accept.clone() },
+            )?;
+        }
+    }
+
+    let emptied = Emptied { listing, losses, deleted: arguments.execute };
+    global.output().emit(&emptied, |emptied| {
+        let table = text_of(&emptied.listing);
+        if emptied.listing.entries.is_empty() {
+            table
+        } else if emptied.deleted {
+            table + "these entries are deleted\n"
+        } else {
+            table + &consent::render(&emptied.losses) + "nothing was changed: --execute deletes these entries\n"
+        }
+    })?;
+    check_complete(&emptied.listing)
+}
