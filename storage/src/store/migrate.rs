@@ -16,6 +16,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use thalweg_protocol::ProducerId;
 
+use super::losses::OWNERS_SEEN;
 use super::open::recovered;
 use super::{Owners, RecoveredGroup, Store};
 use crate::codec::Reader;
@@ -117,6 +118,18 @@ impl Store {
             inner.replace_log(group, log);
         }
         self.log(group).map(recovered)
+    }
+
+    /// Records the generation of the committed list of owners, before a migrated log takes records. An older list would
+    /// otherwise revive the other core's state unnoticed.
+    ///
+    /// # Errors
+    /// When the disk fails or is full.
+    pub async fn record_owners(&self) -> Result<(), StorageError> {
+        let owners = Owners::read(self.disk(), self.log_dirs()).await?;
+        let path = self.inner.config.wal.dir.with_file_name(OWNERS_SEEN);
+        let content = Bytes::from(owners.generation.to_string());
+        self.disk().replace_file(&path, content).await.map_err(StorageError::io("write", &path))
     }
 
     /// Ends a migration with the list that every drive has. Drops the parked state of a log that another core owns.

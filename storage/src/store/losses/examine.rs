@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::reach::Reach;
-use super::{CHECKPOINT, SALVAGED, WAL, WalId};
+use super::{CHECKPOINT, OWNERS_SEEN, SALVAGED, WAL, WalId};
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::store::cores::{core_dir, core_named, find_cores, find_missing, has_count, names_in};
@@ -227,6 +227,9 @@ async fn examine_core(
         records.all.extend(reach);
     }
 
+    let seen = disk.read_file(&dir.join(OWNERS_SEEN)).await.unwrap_or_default();
+    let seen_generation: u64 = String::from_utf8_lossy(&seen).parse().unwrap_or(0);
+
     let mut report = CoreReport {
         core,
         dir: dir.to_path_buf(),
@@ -234,7 +237,7 @@ async fn examine_core(
         has_sole_copies: records.newest().is_some_and(|reach| reach.has_sole_copies),
         last_sequence: None,
         highest_run: records.newest().map_or(0, |reach| reach.id.run),
-        owners_generation: records.newest().map_or(0, |reach| reach.owners_generation),
+        owners_generation: records.newest().map_or(0, |reach| reach.owners_generation).max(seen_generation),
     };
     match check_core(disk, dir, &records, scrutiny).await {
         Ok(last_sequence) => report.last_sequence = last_sequence,

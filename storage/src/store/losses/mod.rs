@@ -28,4 +28,6 @@ pub use self::slots::Slots;
 const CHECKPOINT: &str = "checkpoint";
 /// Replaces the checkpoint once the write-ahead log is cleared.
 const SALVAGED: &str = "checkpoint.salvaged";
+/// Has the generation of the list of owners with which the core last took a migrated replica.
+pub(super) const OWNERS_SEEN: &str = "owners-seen";
 const WAL: &str = "wal";

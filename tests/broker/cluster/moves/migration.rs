@@ -84,24 +84,8 @@ fn an_accepted_loss_of_the_list_of_owners_loses_no_record() {
     }
 }
 
-/// The generation of the list of owners in a slot with a reach: `docs/formats/reach.md`.
-fn owners_generation(slot: &[u8]) -> u64 {
-    const FILE_COUNT_AT: usize = 56;
-    const FILE_BYTES: usize = 24;
-
-    let (file_count, files) = slot[FILE_COUNT_AT..].split_first_chunk().unwrap();
-    let after_files = &files[u32::from_le_bytes(*file_count) as usize * FILE_BYTES..];
-    u64::from_le_bytes(*after_files.first_chunk().unwrap())
-}
-
-/// Kills the node once both cores have recorded a generation of the list, and removes the list.
+/// Kills the node, and removes the list.
 fn lose_owners(node: &mut Broker) {
-    for core in 0..2 {
-        soon(|| {
-            let slot = std::fs::read(node.data_dir().join(format!("thalweg/reach-{core}"))).unwrap();
-            (owners_generation(&slot) > 0).then_some(())
-        });
-    }
     node.kill9();
     std::fs::remove_file(node.data_dir().join("thalweg/owners")).unwrap();
 }

@@ -66,6 +66,12 @@ pub async fn resume(host: &impl ReplicaHost, image: &ClusterImage, group: GroupI
     if replicas.get(group).is_some() || host.is_stopping() {
         return;
     }
+    match host.store().record_owners().await {
+        Ok(()) => {}
+        Err(error @ StorageError::SyncFailed { .. }) => return host.fail_storage(error),
+        // The record of the core's reach follows, and needs no free space.
+        Err(error) => tracing::debug!(%error, "cannot record the generation of the list of owners"),
+    }
     let (Some(info), Some(recovered)) = (image.partition_of_group(group), host.store().resume(group)) else { return };
     lifecycle::open(host, recovered.log);
     replicas.with(group, |partition| partition.assume_leader(info.leadership.leader()));
