@@ -77,7 +77,7 @@ impl<S: Site> Lead<S> {
         Ok(left_out)
     }
 
-    /// Chooses an id for each topic that is not restored yet, also for one that cannot be created.
+    /// Chooses an id for each topic that is not restored yet, also for one whose name another topic has taken.
     async fn place_missing(&self, seed: u64, point: &Point, ids: &mut TopicIds) -> Result<Missing> {
         let site = &self.shared.site;
         let image = site.image();
@@ -102,7 +102,13 @@ impl<S: Site> Lead<S> {
                     let create = RemoteCommand::CreateTopic { name, id, assignments, configs, origin };
                     commands.push(site.image().forking(create.into(), site.date_ms()));
                 }
-                Err(why) => faults.push(format!("topic `{}` is not restored: {why}", topic.name)),
+                Err(why) => {
+                    faults.push(format!("topic `{}` is not restored: {why}", topic.name));
+                    // A later topic of this name must not inherit offsets.
+                    if image.topic(&topic.name).is_none() {
+                        ids.remove(&topic.name);
+                    }
+                }
             }
         }
         Ok(Missing { commands, faults })
