@@ -213,5 +213,5 @@ fn users_of_kafka_keep_their_passwords() {
         json!({"name": "alice", "mechanisms": ["SCRAM-SHA-512"]}),
         json!({"name": "bob \"b\", é", "mechanisms": ["SCRAM-SHA-256", "SCRAM-SHA-512"]}),
     ];
-    assert_eq!(listed["users"].as_array().unwrap()[1..], expected);
+    assert_eq!(listed["users"], json!(expected));
 }
