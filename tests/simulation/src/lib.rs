@@ -38,7 +38,6 @@ mod network;
 mod operator;
 mod peers;
 mod process;
-mod quarantine;
 mod reader;
 mod resumer;
 mod run;

@@ -7,6 +7,7 @@ mod deposed;
 mod forgetting;
 mod late_rewinds;
 mod losses;
+mod quarantine;
 mod room;
 pub(super) mod slow_drives;
 mod snapshots;

@@ -9,17 +9,17 @@ use thalweg_replica::replication::{ReplicaHost as _, lifecycle};
 use thalweg_storage::log::LogRef;
 use thalweg_storage::{StorageError, quarantine};
 
-use super::faults::Fault;
-use super::model::{History, Observation};
-use super::process::SimCore;
-use super::run::current_history;
-use super::seen::Count;
+use crate::faults::Fault;
+use crate::model::{History, Observation};
+use crate::process::SimCore;
+use crate::run::current_history;
+use crate::seen::Count;
 
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl SimCore {
     /// The intact logs to look for after the reconciliation with this image.
-    pub(super) fn watch_given_up(&self, image: &ClusterImage) -> Vec<LogRef> {
+    pub(crate) fn watch_given_up(&self, image: &ClusterImage) -> Vec<LogRef> {
         let mut logs = self.store.logs();
         logs.retain(|log| {
             let log = log.borrow();
@@ -38,7 +38,7 @@ impl SimCore {
         logs
     }
 
-    pub(super) async fn observe_quarantine(&self, watched: Vec<LogRef>, image: &ClusterImage) {
+    pub(crate) async fn observe_quarantine(&self, watched: Vec<LogRef>, image: &ClusterImage) {
         for log in watched {
             let history = History::of(&log.borrow());
             let has_records = log.borrow().next_offset() > log.borrow().local_start_offset();
@@ -102,7 +102,7 @@ fn a_stopping_node_creates_no_replica() {
     use thalweg_model::metadata::Command;
     use thalweg_replica::replication::reconcile;
 
-    let mut run = super::run::Run::new(1, Fault::None);
+    let mut run = crate::run::Run::new(1, Fault::None);
     run.await_controller();
     run.until("the node is not registered", |run| Ok(run.model.image().brokers.contains_key(&0))).unwrap();
     run.calm_rounds(10).unwrap();
