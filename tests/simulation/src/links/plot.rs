@@ -369,11 +369,11 @@ fn the_checks_find_planted_bugs_under_an_operator() {
 #[ignore = "long form: .ci/full planted"]
 fn the_checks_find_planted_bugs_after_a_switch() {
     for (link_bug, sign) in [
-        (LinkFault::UnfencedOldSite, "the old site takes writes after a failover"),
-        (LinkFault::FencingRehearsal, "a rehearsal at site 1 has fenced"),
-        (LinkFault::UnaskedFailover, "a source that serves, without consent"),
-        (LinkFault::ForgottenDeletion, "mirrors the deleted"),
         (LinkFault::LastingTombstones, "whose tombstone it has missed"),
+        (LinkFault::ForgottenDeletion, "mirrors the deleted"),
+        (LinkFault::UnfencedOldSite, "the old site takes writes after a failover"),
+        (LinkFault::FencingRehearsal, "its operator has not asked for that"),
+        (LinkFault::UnaskedFailover, "its operator has not asked for that"),
     ] {
         let plot = Plot { link_bug, twist: Twist::Operator, ..Plot::default() };
         assert_found(plot, &[Feature::Link, Feature::Compaction], sign);

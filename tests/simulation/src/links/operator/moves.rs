@@ -88,7 +88,10 @@ impl Moves {
             let Some(owner) = topic.fence_owner().and_then(|owner| owner.link) else { continue };
             let standby = images.iter().position(|image| link_of(image) == Some(owner));
             if let Some(standby) = standby.filter(|standby| !self.may_fence[*standby]) {
-                return Err(format!("a rehearsal at site {standby} has fenced {}", topic.name));
+                return Err(format!(
+                    "site {standby} has fenced {}, although its operator has not asked for that",
+                    topic.name
+                ));
             }
         }
         Ok(())

@@ -57,9 +57,11 @@ impl Opening {
         Self::Tombstone,
     ];
 
-    /// Half of the runs have none.
+    /// Half of the runs have none, unless `SIMULATION_OPENING` names one.
     pub(super) fn draw(run: &mut Run) -> Option<Self> {
-        Self::ALL.get(run.below(2 * Self::ALL.len())).copied()
+        let drawn = Self::ALL.get(run.below(2 * Self::ALL.len())).copied();
+        let Ok(name) = std::env::var("SIMULATION_OPENING") else { return drawn };
+        Some(Self::ALL.into_iter().find(|opening| format!("{opening:?}") == name).expect("no opening has this name"))
     }
 
     pub(super) fn needs_chain(self) -> bool {
