@@ -96,7 +96,7 @@ fn groups_that_run_through_a_recovery_skip_no_record() {
         consumer
     });
     consumers.iter().for_each(|consumer| consume(consumer, "old", OLD_RECORDS));
-    share_member::create_group(&bootstrap, "workers", TOPIC);
+    share_member::create_group(cluster.get(1).bootstrap(), "workers", TOPIC);
     assert_eq!(accept_all(&cluster), 0);
 
     replace_records(&mut cluster);
@@ -123,7 +123,7 @@ fn java_members_that_run_through_a_recovery_skip_no_record() {
     let jars = Jars::in_folder(&maven("java"));
     let logs = scratch_dir();
     let mut cluster = start();
-    share_member::create_group(&cluster.bootstrap(), "share", TOPIC);
+    share_member::create_group(cluster.get(1).bootstrap(), "share", TOPIC);
 
     let mut members = ["classic", "consumer", "share"].map(|kind| {
         let mut command = jars.java("thalweg.clients.Member");

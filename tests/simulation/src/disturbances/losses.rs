@@ -53,6 +53,7 @@ impl Run {
         self.calm_rounds(10)?;
         self.end_process(at, true)?;
         self.replace_disk(at);
+        self.model.forget_replicas(HOSTS[at]);
         self.end_faults();
 
         let (node, directory) = (self.machines[at].node.0, self.machines[at].directory);
