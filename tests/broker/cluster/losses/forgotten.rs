@@ -479,7 +479,7 @@ fn a_recovery_from_an_added_replica_leaves_the_segments_of_the_lost_sole_copy_in
     let bootstrap = cluster.get(1).bootstrap();
     let entry = cluster.get(1).data_dir().join("quarantine/1/a-0").display().to_string();
     let run = |command: &str| try_operate(bootstrap, command);
-    soon(|| run("cluster health").unwrap_or_else(|report| report).contains("quarantine").then_some(()));
+    soon(|| (cluster.get(1).metric("thalweg_quarantine_bytes") > 0).then_some(()));
     assert!(run("quarantine list --topic a").unwrap().contains(&entry));
     assert!(run(&format!("quarantine read {entry} --node 1")).unwrap().contains("early"));
     assert!(run(&format!("quarantine read {entry}/../../../thalweg --node 1")).is_err());
