@@ -42,9 +42,6 @@ pub struct Member {
     /// The topics subscribed by name. `None` if they are unknown, as in a classic group's rebalance.
     #[serde(skip)]
     pub subscribed: Option<Vec<String>>,
-    /// The expression that subscribes to further topics, in RE2/J's syntax.
-    #[serde(skip)]
-    pub subscribed_regex: Option<String>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -99,7 +96,6 @@ async fn classic(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describe
         epoch: None,
         assigned: if consumers { read_assignment(&member.member_assignment) } else { Vec::new() },
         subscribed: if consumers { decode_subscribed_topics(&member.member_metadata) } else { None },
-        subscribed_regex: None,
     });
     Ok(Described {
         assignor: (!group.protocol_data.is_empty()).then(|| group.protocol_data.to_string()),
@@ -124,7 +120,6 @@ async fn consumer(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describ
             member.assignment.topic_partitions.iter().map(|topic| (topic.topic_name.0.as_str(), &topic.partitions)),
         ),
         subscribed: Some(member.subscribed_topic_names.iter().map(|topic| topic.to_string()).collect()),
-        subscribed_regex: member.subscribed_topic_regex.as_deref().filter(|it| !it.is_empty()).map(str::to_owned),
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
     Ok(with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect()))
@@ -146,7 +141,6 @@ async fn share(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described>
             member.assignment.topic_partitions.iter().map(|topic| (topic.topic_name.0.as_str(), &topic.partitions)),
         ),
         subscribed: Some(member.subscribed_topic_names.iter().map(|topic| topic.to_string()).collect()),
-        subscribed_regex: None,
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
     Ok(with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect()))
@@ -179,7 +173,6 @@ async fn streams(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describe
             .map(|topic| (topic.as_str(), &tasks.partitions))
         })),
         subscribed: (!sources.is_empty()).then(|| sources.clone()),
-        subscribed_regex: None,
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
     Ok(with_epochs(listed, &group.group_state, group.assignor_name.as_ref(), epochs, members.collect()))

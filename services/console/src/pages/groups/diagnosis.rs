@@ -188,7 +188,6 @@ mod tests {
             epoch: None,
             assigned: vec![Assigned { topic: "t".to_owned(), partitions: assigned.to_vec() }],
             subscribed: None,
-            subscribed_regex: None,
         };
         let group = Described {
             group: "g".to_owned(),
