@@ -77,13 +77,15 @@ fn an_older_copy_of_the_drive_deletes_nothing_until_it_claims_the_folder() {
 }
 
 #[test]
-fn a_restore_warns_of_a_cut_from_the_time_of_two_copies() {
+fn a_restore_stops_at_a_cut_from_the_time_of_two_copies() {
     const PLAN: &str = "topic restore orders --as again --dry-run";
     let dir = scratch_dir();
-    let options = in_dir(dir.path()).cores(1).settings(&["thalweg.wal.file.bytes=8388608"]);
+    // Each copy writes one sign of life, so neither falls behind.
+    let settings = ["thalweg.wal.file.bytes=8388608", "thalweg.remote.upload.interval.ms=60000"];
+    let options = in_dir(dir.path()).cores(1).settings(&settings);
     let (mut original, site) = one_with(options.clone());
     site.run("topic create orders");
-    await_signs(dir.path(), 1);
+    site.run("backup create alone");
     assert!(!site.says(PLAN, "again").contains("two copies"));
 
     let mut copy = Broker::prepare(options);
@@ -91,7 +93,14 @@ fn a_restore_warns_of_a_cut_from_the_time_of_two_copies() {
     assert!(Command::new("cp").arg("-a").arg(original.data_dir()).arg(copy.dir()).status().unwrap().success());
     original.restart();
     copy.restart();
-    site.says(PLAN, "two copies of the cluster wrote cuts");
+
+    let attempts = std::cell::Cell::new(0);
+    becomes(true, || {
+        attempts.update(|count| count + 1);
+        let _ = site.try_run(&format!("backup create beside-{}", attempts.get()));
+        site.try_run(PLAN).is_ok_and(|plan| plan.contains("two copies of the cluster wrote cuts"))
+    });
+    site.refuses("topic restore orders --as again", "`--accept removed-records`");
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub(super) fn of_named_topic(point: &Point) -> Losses {
 
 /// The cut may be from a copy of the cluster that its operator has since stopped.
 pub(super) fn of_rival() -> Loss {
-    let detail = "two copies of the cluster took cuts at that time, and this one may be from the wrong copy; \
+    let detail = "two copies of the cluster wrote cuts at that time, and this one may be from the wrong copy; \
         compare the offsets of several cuts with --dry-run, and name one with --at";
     Loss::new(LossKind::RemovedRecords, "the other copy's records", detail)
 }

@@ -10,7 +10,7 @@ const NAMES_MAX: usize = 20;
 pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String> {
     let mut remarks = of_records(point, config);
     if point.has_rival {
-        remarks.push("two copies of the cluster took cuts at that time, and this one may be from either".to_owned());
+        remarks.push("two copies of the cluster wrote cuts at that time, and this one may be from either".to_owned());
     }
     if point.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| !partition.open.is_empty()) {
         remarks.push("the transactions that were open at the cut are aborted".to_owned());
