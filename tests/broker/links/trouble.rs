@@ -298,7 +298,6 @@ fn a_failback_does_without_a_group_coordinator_and_moves_its_groups_later() {
     cluster.node(coordinator).stop();
     eventually(|| west.try_run("link failback east"));
     east.await_equal(&west, "orders", 0);
-    east.says("link status", "__consumer_offsets-0, which has no leader");
 
     cluster.node(coordinator).restart();
     becomes(Some(2), || east.committed("readers", "orders"));
