@@ -6,6 +6,8 @@ use std::process::Command;
 use thalweg_testkit::certificates::{Authority, write};
 use thalweg_testkit::{Broker, Options, Secured};
 
+use super::commits::{commit_of, is_confirmed};
+use super::site::transact;
 use super::{becomes, eventually, numbers, one, one_with, options, three};
 use crate::provider::{ISSUER, Provider, Signer};
 use crate::share_member::create_group;
@@ -81,6 +83,27 @@ fn without_cuts_no_position_returns_in_active_active() {
         becomes(Some(offset), || east.committed("other", "west.orders"));
     }
     assert_eq!(east.committed("deleted", "orders"), None);
+}
+
+#[test]
+fn without_cuts_commits_come_from_the_transaction_log_if_the_link_may_read_it() {
+    let (_east, east) =
+        one_with(guarded().property("super.users", "").property("allow.everyone.if.no.acl.found", true));
+    let (_west, west) = one();
+    east.run("topic create orders");
+    east.run("acl grant ANONYMOUS --cluster --operation all");
+    east.run("acl deny ANONYMOUS --cluster --operation cluster-action");
+    east.run("acl deny ANONYMOUS --topic __transaction_state --operation read");
+    transact(&east.transactional("sink"), &["orders"], "result", Some(true)).unwrap();
+    let commit = commit_of(&east, "sink");
+
+    west.mirror(&east);
+    west.says("link status east", "may not read the source's topic `__transaction_state`");
+    west.says("link promote east --dry-run", "transactional ids are not copied");
+
+    east.run("acl revoke ANONYMOUS --topic __transaction_state --operation read --denials");
+    west.says("txn list", "sink");
+    assert!(is_confirmed(&west, &commit));
 }
 
 #[test]

@@ -336,6 +336,15 @@ fn the_checks_find_planted_bugs_of_links() {
         (LinkFault::SkippedOffsets, "the mirror of"),
         (LinkFault::NoCut, "the cut "),
         (LinkFault::NothingSetAside, "the failback has dropped"),
+    ] {
+        assert_found(Plot { link_bug, ..Plot::default() }, &[Feature::Link, Feature::Transactions], sign);
+    }
+}
+
+#[test]
+#[ignore = "long form: .ci/full planted"]
+fn the_checks_find_planted_bugs_of_commits() {
+    for (link_bug, sign) in [
         (LinkFault::NoCommits, "a repeated commit fails"),
         (LinkFault::NextEpochs, "a repeated commit succeeds without its records"),
     ] {
