@@ -79,7 +79,10 @@ fn lost_nodes_that_return_with_longer_logs_copy_the_recovered_partition() {
     assert_eq!(run(&["consume", "t", "-e"]).ok(), "before\nafter\nwithout the kept node\n");
     for lost in [first, second] {
         nodes.get(lost).await_log("are in the quarantine");
-        nodes.get(lost).await_log("so they leave the quarantine");
+        let entry = nodes.get(lost).data_dir().join("quarantine/1/t-0").display().to_string();
+        let given_up =
+            thalweg(nodes.get(lost).bootstrap(), &["quarantine", "read", &entry, "--node", &lost.to_string()]);
+        assert_eq!(given_up.ok().matches("\"lost\"").count(), 3, "{given_up}");
     }
 }
 
