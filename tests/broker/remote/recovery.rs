@@ -163,8 +163,10 @@ fn a_recovery_decides_each_unfinished_transaction_whole() {
 
     restart_empty(cluster.node(3));
     recover_archive(&site);
+    // The leader ends the aborted transaction after the partition has opened.
+    becomes(37, || lookup(&site, "archive", LATEST).0);
+    becomes(33, || site.read("archive", 0).len());
     assert_eq!(site.read("archive", 0)[..3], ["debit", "credit", "late"]);
-    assert_eq!(lookup(&site, "archive", LATEST).0, 37, "each has a marker");
 }
 
 #[test]
@@ -182,7 +184,7 @@ fn a_recovery_aborts_an_open_transaction_whose_first_record_is_trimmed() {
 
     restart_empty(cluster.node(3));
     recover_archive(&site);
-    assert_eq!(site.read("archive", 0), values(0..1));
+    becomes(values(0..1), || site.read("archive", 0));
 }
 
 #[test]
@@ -204,6 +206,7 @@ fn an_accepted_loss_continues_from_the_store_without_cuts() {
 
     accept_loss_of(&mut node, &["gone-0"]);
     assert_eq!(site.read("unlisted", 0), values(0..100));
+    becomes(false, || site.read("gone", 0).is_empty());
     let served = site.read("gone", 0);
     assert_eq!(served, values(0..served.len().max(stored_count)));
 }
