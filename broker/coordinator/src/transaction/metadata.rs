@@ -8,6 +8,7 @@ use thalweg_model::state_memory::{Held, Kind, StateMemory};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
 use super::effect::{NO_EPOCH, Producer, TopicPartition};
+use super::end::Ending;
 use super::forks::EpochsWithoutAborts;
 use super::state::State;
 use super::version::TransactionVersion;
@@ -183,6 +184,8 @@ pub(super) struct Transaction {
     /// A newer coordinator or producer fenced the markers. Work on the transaction stops until the shard is reloaded.
     pub(super) abandoned: bool,
     pub(super) without_aborts: EpochsWithoutAborts,
+    /// The newest connection on which a producer that keeps its epoch has sent EndTxn.
+    pub(super) last_ending: Option<Ending>,
     held: Held,
 }
 
@@ -199,6 +202,7 @@ impl Transaction {
             completing: false,
             inherited: false,
             abandoned: false,
+            last_ending: None,
             held: Held::default(),
         }
     }

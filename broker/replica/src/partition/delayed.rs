@@ -34,6 +34,11 @@ impl Partition {
         admitted.map_err(|Superseded| SUPERSEDED)
     }
 
+    /// Whether a connection may carry a request for an earlier leadership of this replica.
+    pub fn was_deposed_after(&self, connected_at: Instant) -> bool {
+        Some(connected_at) < self.deposed_at
+    }
+
     /// Refuses a batch that may be delayed, or whose sequences a delayed one has taken. `check` is that of its sequences.
     /// A duplicate passes, and is judged as a [`super::Retry`].
     pub(super) fn check_delay(

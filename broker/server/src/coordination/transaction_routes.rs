@@ -1,5 +1,7 @@
 //! Routes a call to its transactional id's shard on this node.
 
+use std::time::Instant;
+
 use thalweg_coordinator::transaction::{
     Effect, Producer, Response, STATE_TOPIC, TopicPartition, TransactionShard, TransactionVersion,
 };
@@ -8,6 +10,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::yield_if_due;
+use thalweg_replica::partition::SUPERSEDED;
 
 use crate::coordination::locate;
 use crate::cores::Core;
@@ -37,6 +40,34 @@ where
     F: FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect> + Send + 'static,
 {
     on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
+}
+
+/// Like [`ask`], for an EndTxn whose epoch does not name its transaction. Fails with [`SUPERSEDED`] if the producer may
+/// have repeated it elsewhere, and begun the next transaction (docs/adr/0074-delayed-batches.md).
+pub async fn ask_unless_delayed<K, F>(
+    core: &Core,
+    id: &str,
+    producer: Producer,
+    connected_at: Instant,
+    handle: F,
+) -> Result<K::Body, ErrorCode>
+where
+    K: ReplyKind<Response = Response>,
+    F: FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect> + Send + 'static,
+{
+    let of = id.to_owned();
+    let admit_and_ask = move |core: Core, shard| async move {
+        let was_deposed =
+            core.with_partition(shard, |partition| partition.leads() && partition.was_deposed_after(connected_at));
+        let admit = |hosted: &mut TransactionShard| hosted.admit_ending(&of, producer, connected_at);
+        let is_admitted =
+            core.coordination.transactions.get(shard).is_none_or(|hosted| admit(&mut hosted.shard.borrow_mut()));
+        if was_deposed == Some(true) || !is_admitted {
+            return Err(SUPERSEDED);
+        }
+        core.ask_shard(shard, handle).await
+    };
+    on_owner(core, id, admit_and_ask).await
 }
 
 /// Runs `ask` on the core that owns a transactional id's shard.

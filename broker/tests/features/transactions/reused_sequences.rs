@@ -101,6 +101,22 @@ fn a_batch_with_the_sequences_of_an_aborted_one_is_not_acknowledged() {
 }
 
 #[test]
+fn a_delayed_decision_does_not_end_the_next_transaction() {
+    for commits in [false, true] {
+        let (broker, mut producer) = start("CreateTime");
+        begin(&mut producer);
+        let mut old = std::mem::replace(&mut producer.client, connect(&broker));
+        end(&mut producer, commits);
+
+        let mut connection = connect(&broker);
+        begin(&mut producer);
+        assert_eq!(send(&producer, &mut connection, 0, "next"), STORED);
+        assert!(matches!(old.try_ask(END_TXN, &producer.end_request(commits)), Err(Reply::Closed)));
+        end(&mut producer, !commits);
+    }
+}
+
+#[test]
 fn a_delayed_batch_that_arrives_first_fails_the_next_transaction() {
     for timestamp_type in ["CreateTime", "LogAppendTime"] {
         let (broker, mut producer) = start(timestamp_type);
