@@ -70,11 +70,11 @@ pub async fn has_password(brokers: &mut impl Brokers, user: &str, password: &str
     Ok(compared.map(|all| !all.is_empty() && all.iter().all(|credential| credential.matches)))
 }
 
-/// Whether a user has exactly these credentials.
-pub async fn has_credentials(brokers: &mut impl Brokers, user: &str, credentials: &Credentials) -> Result<bool> {
+/// Whether each credential that a user has is one of these.
+pub async fn has_only(brokers: &mut impl Brokers, user: &str, credentials: &Credentials) -> Result<bool> {
     let stored_keys = credentials.values().map(|credential| credential.stored_key.clone()).collect();
     let compared = compare(brokers, user, stored_keys).await?;
-    Ok(compared.is_some_and(|all| all.len() == credentials.len() && all.iter().all(|credential| credential.matches)))
+    Ok(compared.is_some_and(|all| all.iter().all(|credential| credential.matches)))
 }
 
 /// Gives each user exactly these credentials. `known` are the users so far. Returns when all running nodes know them.

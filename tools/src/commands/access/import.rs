@@ -49,15 +49,17 @@ pub(super) fn run(global: &Global, cluster: &mut Cluster, known: &Users, import:
     let mut report = Report { users: Vec::new(), dry_run: import.dry_run };
     let mut changed = BTreeMap::new();
     for (name, credentials) in dumped {
+        let mechanisms = users::mechanisms_of(&credentials);
         let is_known = known.contains_key(&name);
-        let is_same = is_known && wait(users::has_credentials(cluster.brokers(), &name, &credentials))?;
-        let is_kept = is_same || is_known && import.if_not_exists;
-        if is_known && !is_kept && !import.replace {
+        // An interrupted import leaves a user with some of its credentials.
+        let differs = is_known && !wait(users::has_only(cluster.brokers(), &name, &credentials))?;
+        let is_kept = if differs { import.if_not_exists } else { known.get(&name) == Some(&mechanisms) };
+        if differs && !is_kept && !import.replace {
             return Err(Failure::new(format!("user `{name}` exists already, with other keys"))
                 .hint("--if-not-exists keeps the existing users, and --replace gives them Kafka's passwords"));
         }
 
-        let mechanisms = users::mechanisms_of(&credentials).iter().map(|mechanism| mechanism.name()).collect();
+        let mechanisms = mechanisms.iter().map(|mechanism| mechanism.name()).collect();
         let action = match (is_known, is_kept) {
             (false, _) => "create",
             (true, false) => "replace",

@@ -4,6 +4,7 @@
 //! log's later records.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,6 +15,8 @@ use thalweg_protocol::unicode;
 
 use crate::failure::Failure;
 
+/// The range that Kafka and the brokers accept.
+const ITERATIONS: RangeInclusive<u32> = 4096..=16_384;
 const DUMP_HINT: &str = "dump all files `*.checkpoint` and `*.log` of Kafka's directory `__cluster_metadata-0`, \
                          with `kafka-dump-log.sh --cluster-metadata-decoder`";
 
@@ -40,13 +43,19 @@ struct Keys {
 
 #[derive(Default)]
 struct Dump {
-    /// The records of each snapshot, by its end offset.
-    snapshots: BTreeMap<u64, Vec<Record>>,
+    /// By their end offsets.
+    snapshots: BTreeMap<u64, Snapshot>,
     log: BTreeMap<u64, Record>,
-    /// The first offset of the oldest segment.
-    log_start: Option<u64>,
+    /// The last offset of each batch of the log, by its first.
+    batches: BTreeMap<u64, u64>,
     /// The end offset of the snapshot that is being read. `None` in a segment.
     open_snapshot: Option<u64>,
+}
+
+#[derive(Default)]
+struct Snapshot {
+    records: Vec<Record>,
+    has_footer: bool,
 }
 
 pub(super) fn users(text: &str) -> Result<BTreeMap<String, Credentials>, Failure> {
@@ -79,18 +88,26 @@ impl Dump {
     fn read(&mut self, line: &str) -> Option<()> {
         if let Some(rest) = line.strip_prefix("Snapshot end offset: ") {
             let end = leading_number(rest)?;
-            self.snapshots.insert(end, Vec::new());
+            self.snapshots.insert(end, Snapshot::default());
             self.open_snapshot = Some(end);
-        } else if let Some(rest) = line.strip_prefix("Log starting offset: ") {
-            let start = leading_number(rest)?;
-            self.log_start = Some(self.log_start.map_or(start, |earlier| earlier.min(start)));
+        } else if line.starts_with("Log starting offset: ") {
             self.open_snapshot = None;
+        } else if let Some(rest) = line.strip_prefix("baseOffset: ") {
+            let (first, last) = rest.split_once(" lastOffset: ")?;
+            if self.open_snapshot.is_none() {
+                self.batches.insert(leading_number(first)?, leading_number(last)?);
+            }
+        } else if let Some(end) = self.open_snapshot
+            && line.contains(" headerKeys: [] SnapshotFooter ")
+            && !line.contains(" payload: ")
+        {
+            self.snapshots.entry(end).or_default().has_footer = true;
         } else if let Some((head, payload)) = line.split_once(" payload: ")
             && is_about_a_user(payload)
         {
             let record = serde_json::from_str(payload).ok()?;
             match self.open_snapshot {
-                Some(end) => self.snapshots.entry(end).or_default().push(record),
+                Some(end) => self.snapshots.entry(end).or_default().records.push(record),
                 None => _ = self.log.insert(leading_number(head.strip_prefix("| offset: ")?)?, record),
             }
         }
@@ -99,14 +116,25 @@ impl Dump {
 
     /// Fails if changes may be missing, because an old password or a deleted user would return.
     fn into_history(mut self) -> Result<impl Iterator<Item = Record>, Failure> {
-        let (snapshot_end, snapshot) = self.snapshots.pop_last().unwrap_or_default();
-        match self.log_start {
-            None => Err(Failure::new("it has no segment of the metadata's log").hint(DUMP_HINT)),
-            Some(start) if start > snapshot_end => {
-                Err(Failure::new(format!("it lacks the offsets from {snapshot_end} to {start}")).hint(DUMP_HINT))
+        let incomplete = |lack: String| Err(Failure::new(format!("it lacks {lack}")).hint(DUMP_HINT));
+        let (snapshot_end, snapshot) = match self.snapshots.pop_last() {
+            Some((_, snapshot)) if !snapshot.has_footer => {
+                return incomplete("the end of its newest snapshot".to_owned());
             }
-            Some(_) => Ok(snapshot.into_iter().chain(self.log.split_off(&snapshot_end).into_values())),
+            newest => newest.unwrap_or_default(),
+        };
+        if self.batches.is_empty() {
+            return incomplete("the metadata's log".to_owned());
         }
+
+        let mut next = snapshot_end;
+        for (first, last) in self.batches {
+            if first > next {
+                return incomplete(format!("the offsets from {next} to {first}"));
+            }
+            next = next.max(last.saturating_add(1));
+        }
+        Ok(snapshot.records.into_iter().chain(self.log.split_off(&snapshot_end).into_values()))
     }
 }
 
@@ -126,7 +154,7 @@ impl Keys {
         let key = |text: &str| STANDARD.decode(text).ok().filter(|key| key.len() == mechanism.key_len());
         Some(Credential {
             salt: STANDARD.decode(&self.salt).ok()?,
-            iterations: self.iterations,
+            iterations: Some(self.iterations).filter(|iterations| ITERATIONS.contains(iterations))?,
             stored_key: key(&self.stored_key)?,
             server_key: key(&self.server_key)?,
         })
@@ -136,6 +164,9 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const LOG: &str = "Log starting offset: 0";
+    const FOOTER: &str = "| offset: 3 headerKeys: [] SnapshotFooter {}";
 
     fn set(offset: u64, name: &str) -> String {
         let key = STANDARD.encode([0; 32]);
@@ -151,8 +182,8 @@ mod tests {
 
     #[test]
     fn the_newest_snapshot_replaces_all_earlier_records() {
-        let log = ["Log starting offset: 0", &set(9, "deleted"), &set(10, "later")];
-        let newest = ["Snapshot end offset: 10, epoch: 1", &set(70, "kept")];
+        let log = [LOG, "baseOffset: 9 lastOffset: 10", &set(9, "deleted"), &set(10, "later")];
+        let newest = ["Snapshot end offset: 10, epoch: 1", &set(70, "kept"), FOOTER];
         let older = ["Snapshot end offset: 5, epoch: 1", &set(1, "outdated")];
         assert_eq!(names(&[&log[..], &newest, &older].concat()), Ok(vec!["kept".to_owned(), "later".to_owned()]));
     }
@@ -162,12 +193,15 @@ mod tests {
         let snapshot = "Snapshot end offset: 10, epoch: 1";
         let user = set(20, "alice");
         let truncated = user.trim_end_matches('}');
+        let [first, last] = ["baseOffset: 8 lastOffset: 11", "baseOffset: 20 lastOffset: 20"];
         for (lines, reason) in [
-            ([snapshot, &user, ""], "no segment"),
-            ([snapshot, "Log starting offset: 11", &user], "from 10 to 11"),
-            (["", "Log starting offset: 11", &user], "from 0 to 11"),
-            (["", "Log starting offset: 0", truncated], "line 3"),
-            ([snapshot, "Log starting offset: 0", ""], "no SCRAM user"),
+            ([snapshot, &user, FOOTER, "", ""], "the metadata's log"),
+            ([snapshot, &user, LOG, first, ""], "the end of its newest snapshot"),
+            ([snapshot, FOOTER, LOG, last, &user], "from 10 to 20"),
+            ([snapshot, FOOTER, LOG, first, last], "from 12 to 20"),
+            (["", "", LOG, last, &user], "from 0 to 20"),
+            (["", "", LOG, last, truncated], "line 5"),
+            ([snapshot, FOOTER, LOG, first, ""], "no SCRAM user"),
         ] {
             assert!(names(&lines).is_err_and(|message| message.contains(reason)), "{reason}");
         }
