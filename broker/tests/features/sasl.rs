@@ -10,7 +10,7 @@ use thalweg_protocol::messages::{
     DescribeUserScramCredentialsRequest, ExpireDelegationTokenRequest, IncrementalAlterConfigsRequest, MetadataRequest,
     RenewDelegationTokenRequest,
 };
-use thalweg_protocol::scram::Mechanism;
+use thalweg_protocol::scram::{self, Mechanism};
 use thalweg_testkit::{Broker, Cluster, Options, free_ports, soon};
 
 use crate::provider::{Provider, Signer, claims};
@@ -207,6 +207,25 @@ fn a_deleted_user_loses_its_connections_and_tokens() {
     assert!(matches!(idle.wire.reply(PATIENCE), Reply::Closed));
     assert!(Speaker::connect(&address).token(SHA256, &token.token_id, &token.hmac).is_err());
     assert!(is_served(&mut bob) && is_served(&mut admin));
+}
+
+#[test]
+fn a_login_that_began_before_a_deletion_is_not_the_next_users() {
+    let (_broker, address) = start(Options::default());
+    let mut admin = Speaker::connect(&address);
+    admin.plain(ADMIN).unwrap();
+    assert_eq!(alter(&mut admin, set_password(SHA256, "alice", "stolen")), 0);
+
+    let mut thief = Speaker::connect(&address);
+    assert_eq!(thief.shake_hands(1, SHA256.name()).unwrap().error_code, 0);
+    let exchange = scram::Client::new(SHA256, "alice", "stolen", "nonce");
+    let challenge = thief.say(&exchange.first_message()).unwrap().auth_bytes;
+    assert_eq!(alter(&mut admin, delete(SHA256, "alice")), 0);
+    assert_eq!(alter(&mut admin, set_password(SHA256, "alice", "another")), 0);
+
+    let (proof, _) = exchange.respond(&challenge).unwrap();
+    let is_served = thief.say(&proof).is_ok() && thief.wire.try_ask(9, &MetadataRequest::default()).is_ok();
+    assert!(!is_served);
 }
 
 #[test]

@@ -67,6 +67,7 @@ impl ScramCredential {
             stored_key: STANDARD.encode(&credential.stored_key),
             server_key: STANDARD.encode(&credential.server_key),
             iterations: i32::try_from(credential.iterations).unwrap_or(i32::MAX),
+            incarnation: None,
         }
     }
 

@@ -246,6 +246,7 @@ mod tests {
             stored_key: "a2V5".to_owned(),
             server_key: "a2V5".to_owned(),
             iterations: 4096,
+            incarnation: None,
         };
         let entity = QuotaEntity::from([("user".to_owned(), Some("alice".to_owned()))]);
         let mechanism = ScramMechanism::Sha256;

@@ -1,6 +1,7 @@
 //! The credentials, ACLs, quotas, delegation tokens and logouts in the image.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -44,6 +45,10 @@ pub struct ScramCredential {
     pub stored_key: String,
     pub server_key: String,
     pub iterations: i32,
+    /// Tells a user from a deleted one of the same name. It is drawn at random, and stays when the password changes.
+    /// Needs cluster level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incarnation: Option<NonZeroU32>,
 }
 
 /// A delegation token (KIP-48). Its secret is derived from its id and `delegation.token.secret.key`.
@@ -118,6 +123,12 @@ impl SecurityImage {
         mechanisms.filter_map(move |mechanism| Some((mechanism, self.scram.get(&(Arc::clone(&user), mechanism))?)))
     }
 
+    /// `None` for an unknown SCRAM user. Users from before cluster level 7 share the incarnation 1.
+    pub fn incarnation_of(&self, user: &str) -> Option<NonZeroU32> {
+        let (_, credential) = self.scram_of(user).next()?;
+        Some(credential.incarnation.unwrap_or(NonZeroU32::MIN))
+    }
+
     pub fn search_acls(&self, filter: &AclFilter<'_>) -> Matches<'_> {
         filter.search(&self.acls, &self.acl_index)
     }
@@ -132,7 +143,10 @@ impl SecurityImage {
                     }
                 }
             }
-            SecurityChange::SetScramCredential { user, mechanism, credential } => {
+            SecurityChange::SetScramCredential { user, mechanism, mut credential } => {
+                if let Some((_, earlier)) = self.scram_of(&user).next() {
+                    credential.incarnation = earlier.incarnation;
+                }
                 self.scram.insert((user.into(), mechanism), Arc::new(credential));
             }
             SecurityChange::DeleteScramCredential { user, mechanism } => {
@@ -244,6 +258,7 @@ mod tests {
             stored_key: "a2V5".to_owned(),
             server_key: "a2V5".to_owned(),
             iterations: 4096,
+            incarnation: NonZeroU32::new(7),
         };
         let token = DelegationToken {
             token_id: "t".to_owned(),

@@ -31,7 +31,7 @@ impl ClusterImage {
             }
             Command::ChangeSecurity { change: SecurityChange::SetToken { token } } => {
                 let user = token.owner.strip_prefix("User:");
-                return u32::from(user.is_some_and(|user| self.security.scram_of(user).next().is_some()));
+                return user.and_then(|user| self.security.incarnation_of(user)).map_or(0, u32::from);
             }
             _ => None,
         };

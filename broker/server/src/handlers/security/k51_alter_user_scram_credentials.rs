@@ -6,10 +6,11 @@
 //! credential, because they would keep logging it in. An upsertion can also bring [`ImportedKeys`] in place of a password.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 use thalweg_messages::imported_keys::{self, ImportedKeys};
 use thalweg_model::limits::{CREDENTIAL_TEXT_MAX_BYTES, CREDENTIALS_MAX};
-use thalweg_model::metadata::{ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
+use thalweg_model::metadata::{ClusterLevel, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 use thalweg_model::security::Principal;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -20,6 +21,7 @@ use thalweg_protocol::messages::alter_user_scram_credentials_response::AlterUser
 use thalweg_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use thalweg_protocol::scram::{self, Credential};
 use thalweg_protocol::{StrBytes, VersionRange};
+use uuid::Uuid;
 
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::{Changes, make_current};
@@ -89,7 +91,12 @@ fn prepare(view: &View, request: AlterUserScramCredentialsRequest, current: Resu
     let mut changes = delete_tokens(security, &deleted, 1);
 
     let mut results = Vec::with_capacity(planned.len());
-    for (slot, (user, change)) in planned.into_iter().enumerate() {
+    for (slot, (user, mut change)) in planned.into_iter().enumerate() {
+        if let Ok(SecurityChange::SetScramCredential { credential, .. }) = &mut change
+            && view.image.level >= ClusterLevel::SAFEGUARDS
+        {
+            credential.incarnation = NonZeroU32::new(Uuid::new_v4().as_fields().0);
+        }
         let mut result = Altered::default().with_user(user);
         match change {
             Ok(change) => changes.push(slot, change.into()),

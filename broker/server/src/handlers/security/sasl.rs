@@ -176,11 +176,13 @@ async fn look_up(core: &Core, mechanism: scram::Mechanism, first: &ClientFirst) 
     {
         return found;
     }
-    let known = core.image().security.credential(&first.user, mechanism, &core.shared.config.secret_keys);
+    let image = core.image();
+    let known = image.security.credential(&first.user, mechanism, &core.shared.config.secret_keys);
     match known.filter(|_| !first.is_token) {
         Some(credential) => {
             let principal = Arc::new(Principal::user(first.user.as_str()));
-            (credential, Some(Identity { principal, token_id: None, expires_ms: None }))
+            let incarnation = image.security.incarnation_of(&first.user);
+            (credential, Some(Identity { incarnation, ..Identity::of(principal) }))
         }
         None => (decoy(core.shared.cluster_id(), mechanism, &first.user), None),
     }
@@ -200,8 +202,11 @@ async fn look_up_token(
     let (image, now_ms) = (core.image(), core.wall_clock().0);
     let token = image.security.tokens.get(token_id).filter(|token| !token.has_expired(now_ms))?;
     let principal = Arc::new(Principal::parse(&token.owner)?);
-    let identity =
-        Identity { principal, token_id: Some(token_id.to_owned()), expires_ms: Some(token.expiry_timestamp_ms) };
+    let identity = Identity {
+        token_id: Some(token_id.to_owned()),
+        expires_ms: Some(token.expiry_timestamp_ms),
+        ..Identity::of(principal)
+    };
     let (password, salt) = (settings.password(token_id), random_text().into_bytes());
     let iterations = scram::Mechanism::ITERATIONS_MIN;
     let credential = unblock(move || Credential::of_password(mechanism, password.as_bytes(), salt, iterations)).await;

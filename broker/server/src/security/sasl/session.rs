@@ -1,6 +1,7 @@
 //! The SASL state of one connection, like Kafka's `SaslServerAuthenticator`. The client sends an optional ApiVersions,
 //! then SaslHandshake, then the mechanism's messages. It re-authenticates to extend its session (KIP-368).
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -39,6 +40,15 @@ pub struct Identity {
     pub token_id: Option<String>,
     /// When the credential expires.
     pub expires_ms: Option<i64>,
+    /// The incarnation of the SCRAM user whose password was checked.
+    pub incarnation: Option<NonZeroU32>,
+}
+
+impl Identity {
+    /// An identity whose credential is no token, and never expires.
+    pub fn of(principal: Arc<Principal>) -> Self {
+        Self { principal, token_id: None, expires_ms: None, incarnation: None }
+    }
 }
 
 #[derive(Clone)]
@@ -163,7 +173,9 @@ impl Session {
                 token.is_some()
             }
             (None, Mechanism::Plain) => listener.users.digest_of(user).is_some(),
-            (None, Mechanism::Scram(_)) => security.scram_of(user).next().is_some(),
+            (None, Mechanism::Scram(_)) => {
+                security.incarnation_of(user).is_some_and(|now| Some(now) == identity.incarnation)
+            }
             // Only their provider knows these users.
             (None, Mechanism::OAuthBearer | Mechanism::Gssapi) => true,
         };
@@ -263,8 +275,7 @@ impl Session {
         match (std::mem::replace(exchange, Exchange::Looking), mechanism) {
             (Exchange::Begun, Mechanism::Plain) => {
                 let user = listener.users.authenticate(message)?;
-                let identity =
-                    Identity { principal: Arc::new(Principal::user(user)), token_id: None, expires_ms: None };
+                let identity = Identity::of(Arc::new(Principal::user(user)));
                 self.establish(identity, Bytes::new(), listener, now)
             }
             (Exchange::Begun, Mechanism::Scram(scram)) => {
@@ -275,7 +286,7 @@ impl Session {
                 match oauthbearer::authenticate(&listener.bearer, message, keys, now.wall_clock_ms)? {
                     Ok(claims) => {
                         let principal = Arc::new(claims.principal);
-                        let identity = Identity { principal, token_id: None, expires_ms: Some(claims.expires_ms) };
+                        let identity = Identity { expires_ms: Some(claims.expires_ms), ..Identity::of(principal) };
                         self.establish(identity, Bytes::new(), listener, now)
                     }
                     Err(why) => {
@@ -335,7 +346,7 @@ impl Session {
         self.claimed = claimed;
         let Admitted { principal, server, answer } = outcome.map_err(Refusal::Logged).inspect_err(|_| self.fail())?;
         let Stage::Exchanging { exchange, .. } = &mut self.stage else { return Err(Refusal::Credentials) };
-        let identity = Identity { principal: Arc::new(principal), token_id: None, expires_ms: None };
+        let identity = Identity::of(Arc::new(principal));
         *exchange = Exchange::Negotiating(server, identity);
         Ok(answer.into())
     }

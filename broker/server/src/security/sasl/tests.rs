@@ -162,6 +162,7 @@ fn scram_says_no_more_to_strangers_than_to_who_mistypes() {
         principal: Arc::new(Principal::user("alice")),
         token_id: Some("id".to_owned()),
         expires_ms,
+        incarnation: None,
     };
     let mut client = Client::new(Some(60));
     let ended = client.now.wall_clock_ms + 5_000;
@@ -197,7 +198,8 @@ fn a_session_ends_when_its_token_is_expired_early() {
     let mut client = Client::new(None);
     let now_ms = client.now.wall_clock_ms;
     let principal = Arc::new(Principal::user("alice"));
-    let identity = Identity { principal, token_id: Some("id".to_owned()), expires_ms: Some(now_ms + 60_000) };
+    let identity =
+        Identity { principal, token_id: Some("id".to_owned()), expires_ms: Some(now_ms + 60_000), incarnation: None };
     scram_exchange(&mut client, "secret", Some(identity)).unwrap();
 
     let token = DelegationToken {
