@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_messages::link::{MetadataVersion, Problem};
-use thalweg_model::metadata::{ClusterImage, Link, LinkChange, SourceFence, Topic};
+use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, SourceFence, Topic};
 
 use super::Lead;
 use crate::life::old_site::{OldSite, Verdict};
@@ -48,7 +48,11 @@ pub(crate) async fn fence_old_site(site: &impl Site, source: &impl SourceCluster
     }
     let roles = remote::roles(source, link, false).await?.unwrap_or_default();
 
-    // The source may have taken long to answer, and an operator may have undone the failover meanwhile.
+    // An operator may have undone the failover meanwhile, and a deposed leader would not know.
+    let is_owed = unfenced(&site.image(), link).iter().any(|(_, fence)| *fence != SourceFence::Withheld);
+    if is_owed {
+        site.submit(vec![Command::nothing()]).await?;
+    }
     let image = site.image();
     let own_cluster = site.cluster_id();
 
