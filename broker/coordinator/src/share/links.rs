@@ -43,6 +43,13 @@ impl ShareStateShard {
                 let state = self.fresh_state(key, None, start_offset, leader_epoch, now.date);
                 self.replace(key, State { writer: client, ..state }, token.narrow(), now.date)
             }
+            // A member that begins by `share.auto.offset.reset` has committed nothing, so the link may still move it.
+            Ask::BeginAt { start_offset, leader_epoch }
+                if client != Writer::Unknown && !self.has_begun(key) && !self.is_led_by_newer(key, leader_epoch) =>
+            {
+                let state = self.fresh_state(key, None, start_offset, leader_epoch, now.date);
+                self.replace(key, State { writer: Writer::Link, ..state }, token.narrow(), now.date)
+            }
             Ask::Write { state_epoch, leader_epoch, .. } => {
                 // The writer precedes the acknowledgement in the log, so that no crash separates them.
                 let is_stale = self.is_fenced(key, state_epoch) || self.is_led_by_newer(key, leader_epoch);
