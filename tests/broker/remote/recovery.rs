@@ -108,6 +108,7 @@ fn a_replica_that_is_added_after_a_recovery_hides_the_aborted_records() {
 
     restart_empty(cluster.node(3));
     recover_archive(&site);
+    becomes(false, || site.read("archive", 0).is_empty());
     let recovered = site.read("archive", 0);
     assert_eq!(recovered[..78], values(0..78));
 
