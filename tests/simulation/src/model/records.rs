@@ -56,6 +56,9 @@ pub(crate) struct Records {
 }
 
 impl Records {
+    /// Only this key's tombstone is in a topic whose `delete.retention.ms` is shorter than a run.
+    pub(crate) const EXPIRING_KEY: &str = "erased";
+
     /// Whether the offset lies in a gap of a mirrored log.
     pub(crate) fn has_filler_at(&self, offset: i64) -> bool {
         self.batches().any(|batch| offsets(batch).contains(&offset) && is_filler(&header(batch)))
@@ -224,8 +227,8 @@ impl Records {
             records(later).iter().any(|(at, other, _)| at > offset && other == key)
                 && outcome(later) == Some(Marker::Commit)
         };
-        // A tombstone expires.
-        value.is_none() || outcome(batch) == Some(Marker::Abort) || self.within(*offset..i64::MAX).any(replaces)
+        let may_expire = value.is_none() && key.as_deref() == Some(Self::EXPIRING_KEY.as_bytes());
+        may_expire || outcome(batch) == Some(Marker::Abort) || self.within(*offset..i64::MAX).any(replaces)
     }
 
     /// A stable transactional batch has a marker, and is listed as aborted if that marker says so.

@@ -16,14 +16,14 @@ use crate::clock::BEGIN;
 use crate::links::site::SimSite;
 use crate::links::sites::Sites;
 use crate::links::{EAST, SITES_MAX, WEST};
-use crate::model::Verdict;
+use crate::model::{Records, Verdict};
 use crate::operator::Cleanup;
 use crate::run::HOSTS;
 
 /// No workload writes it.
 pub(super) const TOPIC: &str = "side-table";
 const TOPIC_ID: Uuid = Uuid::from_u64_pair(1, 99);
-const ERASED: &str = "erased";
+const ERASED: &str = Records::EXPIRING_KEY;
 /// The value that the model shows for a tombstone.
 const TOMBSTONE: &str = "";
 const LAST: &str = "last";
