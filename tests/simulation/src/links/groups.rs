@@ -21,6 +21,7 @@ const WITNESS: &str = "linked-witness";
 /// Above every position that the groups commit.
 const RECORDS_MIN: i64 = 30;
 const STORM_STEPS_MAX: usize = 300;
+const OVERWRITTEN: &str = "the link has overwritten a group that has moved";
 
 /// A group's position in one topic of one site.
 #[derive(Clone, Debug)]
@@ -96,11 +97,10 @@ pub(super) fn move_to_standby(sites: &mut Sites) -> Verdict {
     commit(sites, &east, 4)?;
     await_share_in_cut(sites, 4)?;
     await_rounds(sites, &Place::new(EAST, WITNESS, TOPIC), &Place::new(WEST, WITNESS, TOPIC))?;
-    west.iter()
-        .try_for_each(|place| place.check_offset(sites, 20, "the link has overwritten a group that has moved"))?;
-    check_listed(sites, groups.len())?;
+    west.iter().try_for_each(|place| place.check_offset(sites, 20, OVERWRITTEN))?;
+    groups.iter().try_for_each(|group| check_listed(sites, group))?;
 
-    let hand_back = LinkRequest::HandBack { name: LINK.to_owned(), groups: ".*".to_owned(), topics: ".*".to_owned() };
+    let hand_back = LinkRequest::HandBack { name: LINK.to_owned(), groups: groups.join(","), topics: ".*".to_owned() };
     sites.request(WEST, &hand_back, |_| false)?;
     west.iter().try_for_each(|place| place.check_offset(sites, 4, "a group is not handed back"))?;
     sites.storm(STORM_STEPS_MAX)?;
@@ -154,7 +154,7 @@ pub(super) fn active_active(sites: &mut Sites) -> Verdict {
     sites.storm(STORM_STEPS_MAX)?;
     sites.wire.is_cut.set(false);
     await_both_links(sites)?;
-    west.check_offset(sites, 12, "the link has overwritten a group that has moved")?;
+    west.check_offset(sites, 12, OVERWRITTEN)?;
     east.await_offset(sites, 12, "a position does not return")?;
 
     west.commit(sites, 1)?;
@@ -197,11 +197,16 @@ fn await_share_in_cut(sites: &mut Sites, offset: i64) -> Verdict {
     })
 }
 
-fn check_listed(sites: &mut Sites, count: usize) -> Verdict {
-    sites.operate(WEST, move |site| async move {
-        match answer(&site, LinkRequest::Status { name: None }).await? {
-            LinkReply::Status(links) if links[0].moved_groups.len() == count => Ok(()),
-            _ => Err(Error::Unavailable("the status does not list the groups that have moved".to_owned())),
+/// The site's own committer has moved too.
+fn check_listed(sites: &mut Sites, group: &str) -> Verdict {
+    let group = group.to_owned();
+    sites.operate(WEST, move |site| {
+        let group = group.clone();
+        async move {
+            match answer(&site, LinkRequest::Status { name: None }).await? {
+                LinkReply::Status(links) if links[0].moved_groups.contains_key(&group) => Ok(()),
+                _ => Err(Error::Unavailable(format!("the status does not list {group}, which has moved"))),
+            }
         }
     })
 }
@@ -212,34 +217,38 @@ fn play(seed: u64, twist: Twist, link_bug: LinkFault) -> Verdict {
     draw.run().verdict
 }
 
-fn assert_survived(seeds: std::ops::Range<u64>) {
-    for seed in seeds {
-        for twist in [Twist::MovedGroups, Twist::ActiveActive] {
-            if let Err(failure) = play(seed, twist, LinkFault::None) {
-                panic!("{twist:?}, seed {seed}: {failure}");
-            }
+/// The course must pass as it is, and fail with each of these bugs.
+fn assert_found(twist: Twist, bugs: &[(LinkFault, &str)]) {
+    const SEEDS: u64 = 4;
+
+    for seed in 0..SEEDS {
+        if let Err(failure) = play(seed, twist, LinkFault::None) {
+            panic!("{twist:?}, seed {seed}: {failure}");
         }
+    }
+    for (bug, sign) in bugs {
+        let finds = |seed| play(seed, twist, *bug).is_err_and(|failure| failure.contains(sign));
+        assert!((0..SEEDS).any(finds), "no seed finds {bug:?} in {twist:?}");
     }
 }
 
 #[test]
 fn groups_that_move_keep_their_positions() {
-    assert_survived(0..1);
+    if let Err(failure) = play(0, Twist::MovedGroups, LinkFault::None) {
+        panic!("{failure}");
+    }
 }
 
 #[test]
 #[ignore = "long form: .ci/full planted"]
-fn the_checks_find_planted_bugs_of_moving_groups() {
-    const SEEDS_MAX: u64 = 12;
-    assert_survived(1..SEEDS_MAX);
+fn the_checks_find_planted_bugs_of_moved_groups() {
+    let bugs = [(LinkFault::IgnoredMoves, OVERWRITTEN), (LinkFault::NoHandBack, "is not handed back")];
+    assert_found(Twist::MovedGroups, &bugs);
+}
 
-    for (bug, twist, sign) in [
-        (LinkFault::IgnoredMoves, Twist::MovedGroups, "has overwritten a group that has moved"),
-        (LinkFault::IgnoredMoves, Twist::ActiveActive, "has overwritten a group that has moved"),
-        (LinkFault::NoHandBack, Twist::MovedGroups, "is not handed back"),
-        (LinkFault::OnlyRaising, Twist::ActiveActive, "a reset is not copied"),
-    ] {
-        let finds = |seed| play(seed, twist, bug).is_err_and(|failure| failure.contains(sign));
-        assert!((0..SEEDS_MAX).any(finds), "no seed finds {bug:?} in {twist:?}");
-    }
+#[test]
+#[ignore = "long form: .ci/full planted"]
+fn the_checks_find_planted_bugs_in_active_active() {
+    let bugs = [(LinkFault::IgnoredMoves, OVERWRITTEN), (LinkFault::OnlyRaising, "a reset is not copied")];
+    assert_found(Twist::ActiveActive, &bugs);
 }

@@ -145,8 +145,18 @@ impl SimSite {
             .with_topics(topics.collect());
         let work = move |core: SimCore, _| async move {
             let group = core.internal(OFFSETS_TOPIC).ok_or_else(unanswered)?;
-            let asked =
-                core.ask(&core.shards.groups, group, move |it, token, now| it.commit(&request, &caller(token, 8), now));
+            // The server shows its shards every image. A simulated shard needs one only to know a mirror.
+            let image = core.metadata();
+            let is_mirror = |name: &str| image.topic(name).is_some_and(|topic| topic.active_mirror().is_some());
+            let has_mirror = request.topics.iter().any(|topic| is_mirror(topic.name.0.as_str()));
+            let needs_image = has_mirror && !core.shards.ignores_forks.get();
+
+            let asked = core.ask(&core.shards.groups, group, move |shard, token, now| {
+                if needs_image {
+                    shard.set_image(image);
+                }
+                shard.commit(&request, &caller(token, 8), now)
+            });
             let response = asked.ok_or_else(unanswered)?.await.map_err(|_| unanswered())?;
             let is_done = response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0);
             is_done.then_some(()).ok_or_else(unanswered)
