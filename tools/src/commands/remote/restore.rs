@@ -17,6 +17,8 @@ use crate::output::{Table, bytes};
 
 const SETTING_OFFSETS: &str = "stop the groups' members, save the printed offsets in a file, and run \
     `thalweg group reset-offsets GROUP… --from-file FILE --execute`";
+const AFTERWARDS: &str = "no restored record expires until `thalweg remote resume-retention`; its --dry-run shows which \
+    would\n`thalweg topic describe TOPIC` shows where its history forks, for positions kept outside the cluster\n";
 
 #[derive(Debug, Args)]
 pub(crate) struct From {
@@ -99,12 +101,10 @@ impl From {
                 bytes(topic.size_bytes),
             ]);
         }
-        let paused =
-            "no restored record expires until `thalweg remote resume-retention`; its --dry-run shows which would\n";
         let verb = if report.faults.is_empty() { "restored" } else { "restored, WITH FAULTS," };
-        let (verb, paused) = if self.dry_run { ("would restore", "") } else { (verb, paused) };
+        let (verb, afterwards) = if self.dry_run { ("would restore", "") } else { (verb, AFTERWARDS) };
 
-        let mut text = [&table.render(), "\n", &about(report, verb), paused].concat();
+        let mut text = [&table.render(), "\n", &about(report, verb), afterwards].concat();
         text += &lines("", &report.remarks);
         text += &consent::render(&report.losses);
         text += &lines("! ", &report.faults);
