@@ -16,7 +16,7 @@ use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, Request,
 use thalweg_reactor::{Class, run_in};
 
 use crate::clients::Client;
-use crate::cores::Core;
+use crate::cores::{Core, review_logins};
 use crate::handlers;
 use crate::request::{Answer, Context, Meter, RequestMemory, Starting};
 use crate::timeline::{Head, Timeline};
@@ -263,6 +263,11 @@ pub fn start(
     // Copy the client id, so that it does not pin a large frame while the request waits.
     let client_id = if size_bytes > IDLE_READ_BYTES { client_id.as_deref().map(own) } else { client_id };
     if let Some(session) = client.sasl() {
+        // The review of all logins can wait behind the creation of replicas.
+        let version = core.view.image().version;
+        if client.reviewed_version.replace(version) != version {
+            review_logins(core, [client.as_ref()]);
+        }
         session.borrow_mut().admit(api_key, Instant::now())?;
     }
     if !core.shared.ready.load(Ordering::Acquire) && !is_answered_early(api_key) {

@@ -1,7 +1,5 @@
 //! EndTxn: the producer's own decision.
 
-use std::time::Instant;
-
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
 
 use super::ErrorCode;
@@ -22,28 +20,7 @@ enum Verdict {
     Repeated,
 }
 
-/// The sender of an EndTxn.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Ending {
-    producer: Producer,
-    connected_at: Instant,
-}
-
 impl TransactionShard {
-    /// Notes the connection of an EndTxn whose epoch does not name its transaction. Returns false if the producer has
-    /// sent one on a newer connection: it has then given this request up, and may have begun the next transaction.
-    pub fn admit_ending(&mut self, id: &str, producer: Producer, connected_at: Instant) -> bool {
-        let Some(transaction) = self.transactions.get_mut(id.as_bytes()) else { return true };
-        if transaction.current.producer != producer {
-            return true;
-        }
-        if transaction.last_ending.is_some_and(|last| last.producer == producer && connected_at < last.connected_at) {
-            return false;
-        }
-        transaction.last_ending = Some(Ending { producer, connected_at });
-        true
-    }
-
     /// Handles EndTxn. `version` is the client's transaction version.
     pub fn end(
         &mut self,

@@ -7,8 +7,8 @@ use thalweg_model::metadata::ForkNumber;
 use thalweg_model::state_memory::{Held, Kind, StateMemory};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
+use super::delayed::Connection;
 use super::effect::{NO_EPOCH, Producer, TopicPartition};
-use super::end::Ending;
 use super::forks::EpochsWithoutAborts;
 use super::state::State;
 use super::version::TransactionVersion;
@@ -184,8 +184,8 @@ pub(super) struct Transaction {
     /// A newer coordinator or producer fenced the markers. Work on the transaction stops until the shard is reloaded.
     pub(super) abandoned: bool,
     pub(super) without_aborts: EpochsWithoutAborts,
-    /// The newest connection on which a producer that keeps its epoch has sent EndTxn.
-    pub(super) last_ending: Option<Ending>,
+    /// The newest connection of a producer that keeps its epoch.
+    pub(super) newest_connection: Option<Connection>,
     held: Held,
 }
 
@@ -202,7 +202,7 @@ impl Transaction {
             completing: false,
             inherited: false,
             abandoned: false,
-            last_ending: None,
+            newest_connection: None,
             held: Held::default(),
         }
     }

@@ -26,6 +26,7 @@
 mod add;
 mod append;
 mod commits;
+mod delayed;
 mod driven;
 mod effect;
 mod end;

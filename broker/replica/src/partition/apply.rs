@@ -17,8 +17,6 @@ impl Partition {
         if change.is_leader() {
             self.replication = Replication::of(self.replicas.len());
             self.elected_at = Some(self.log.borrow().exact_instant());
-        } else if self.role != Role::Follower {
-            self.deposed_at = Some(self.log.borrow().exact_instant());
         }
         self.verifications.forget();
         self.forget_cached();

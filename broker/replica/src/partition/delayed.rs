@@ -34,9 +34,9 @@ impl Partition {
         admitted.map_err(|Superseded| SUPERSEDED)
     }
 
-    /// Whether a connection may carry a request for an earlier leadership of this replica.
-    pub fn was_deposed_after(&self, connected_at: Instant) -> bool {
-        Some(connected_at) < self.deposed_at
+    /// When this leader took over from an earlier one. `None` for a follower, and for the partition's first leader.
+    pub fn succeeded_at(&self) -> Option<Instant> {
+        if self.leads() && self.leader_epoch().0 > 0 { self.elected_at } else { None }
     }
 
     /// Refuses a batch that may be delayed, or whose sequences a delayed one has taken. `check` is that of its sequences.

@@ -110,8 +110,6 @@ pub struct Partition {
     /// Unknown producers that must resend their first batch.
     turned_away: turned_away::TurnedAway,
     elected_at: Option<std::time::Instant>,
-    /// When it last lost its leadership.
-    deposed_at: Option<std::time::Instant>,
     mirror: Option<Arc<Mirror>>,
     fence: Option<Arc<Fence>>,
     /// Producers may retry until then. The fence's first refusal sets it.
@@ -182,7 +180,6 @@ impl Partition {
             verifications: verification::Verifications::default(),
             turned_away: turned_away::TurnedAway::default(),
             elected_at: None,
-            deposed_at: None,
             mirror: None,
             fence: None,
             fence_retries_until: None,

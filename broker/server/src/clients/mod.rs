@@ -2,6 +2,7 @@
 
 pub mod fetch;
 mod grant;
+mod liveness;
 mod origin;
 pub(crate) mod placement;
 pub mod share_sessions;
@@ -24,6 +25,7 @@ use thalweg_protocol::StrBytes;
 use thalweg_reactor::Signal;
 
 use self::grant::Grant;
+use self::liveness::Liveness;
 use self::placement::Placement;
 use crate::clients::share_sessions::Member;
 use crate::metrics::ClientUsage;
@@ -63,6 +65,9 @@ pub struct Client {
     /// Metadata returns the advertised addresses of the connection's listener.
     pub origin: Origin,
     pub(crate) opened: Instant,
+    /// The version of the metadata with which a request has last checked the login.
+    pub(crate) reviewed_version: Cell<u64>,
+    pub(crate) liveness: Cell<Liveness>,
     /// The first client id after authentication, cut to [`CLIENT_ID_KEPT_CHARS`].
     client_id: OnceCell<Box<str>>,
     /// When the last complete request arrived or the last response was sent.
@@ -137,6 +142,8 @@ impl Connections {
             address,
             origin,
             opened: carried_state.opened,
+            reviewed_version: Cell::new(0),
+            liveness: Cell::new(Liveness::new(carried_state.opened)),
             client_id: carried_state.client_id,
             active: Cell::new(Instant::now()),
             principal: RefCell::new(carried_state.principal),

@@ -42,32 +42,23 @@ where
     on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
 }
 
-/// Like [`ask`], for an EndTxn whose epoch does not name its transaction. Fails with [`SUPERSEDED`] if the producer may
-/// have repeated it elsewhere, and begun the next transaction (docs/adr/0074-delayed-batches.md).
-pub async fn ask_unless_delayed<K, F>(
+/// Notes a producer's connection at its coordinator. Fails with [`SUPERSEDED`] if the producer has used a newer one.
+/// Otherwise returns when the coordinator took over from an earlier one.
+pub async fn admit_connection(
     core: &Core,
     id: &str,
     producer: Producer,
     connected_at: Instant,
-    handle: F,
-) -> Result<K::Body, ErrorCode>
-where
-    K: ReplyKind<Response = Response>,
-    F: FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect> + Send + 'static,
-{
+) -> Result<Option<Instant>, ErrorCode> {
     let of = id.to_owned();
-    let admit_and_ask = move |core: Core, shard| async move {
-        let was_deposed =
-            core.with_partition(shard, |partition| partition.leads() && partition.was_deposed_after(connected_at));
-        let admit = |hosted: &mut TransactionShard| hosted.admit_ending(&of, producer, connected_at);
-        let is_admitted =
-            core.coordination.transactions.get(shard).is_none_or(|hosted| admit(&mut hosted.shard.borrow_mut()));
-        if was_deposed == Some(true) || !is_admitted {
+    let admit = move |core: Core, shard| async move {
+        let hosted = core.coordination.transactions.get(shard).ok_or(ErrorCode::NotCoordinator)?;
+        if !hosted.shard.borrow_mut().admit_connection(&of, producer, connected_at)? {
             return Err(SUPERSEDED);
         }
-        core.ask_shard(shard, handle).await
+        Ok(core.with_partition(shard, |partition| partition.succeeded_at()).flatten())
     };
-    on_owner(core, id, admit_and_ask).await
+    on_owner(core, id, admit).await
 }
 
 /// Runs `ask` on the core that owns a transactional id's shard.

@@ -15,7 +15,7 @@ use thalweg_testkit::{Broker, Options, await_output, eventually, operate};
 
 use super::{Transactor, outcome};
 use crate::records::NOW;
-use crate::wire::{Client, Reply};
+use crate::wire::{Client, PATIENCE, Reply};
 
 const TOPIC: &str = "orders";
 const GROUP: &str = "billing";
@@ -81,6 +81,11 @@ fn send_request(connection: &mut Client, request: &ProduceRequest) -> Option<Err
     }
 }
 
+/// An error can leave before the connection closes.
+fn assert_closes(connection: &mut Client) {
+    assert!(matches!(connection.reply(PATIENCE), Reply::Closed));
+}
+
 const STORED: Option<ErrorCode> = Some(ErrorCode::None);
 /// librdkafka aborts after this error, and continues with a new epoch.
 const MUST_ABORT: Option<ErrorCode> = Some(ErrorCode::UnknownProducerId);
@@ -111,9 +116,26 @@ fn a_delayed_decision_does_not_end_the_next_transaction() {
         let mut connection = connect(&broker);
         begin(&mut producer);
         assert_eq!(send(&producer, &mut connection, 0, "next"), STORED);
-        assert!(matches!(old.try_ask(END_TXN, &producer.end_request(commits)), Err(Reply::Closed)));
+        assert!(!old.try_ask(END_TXN, &producer.end_request(commits)).is_ok_and(|response| response.error_code == 0));
+        assert_closes(&mut old);
         end(&mut producer, !commits);
     }
+}
+
+#[test]
+fn a_delayed_addition_does_not_join_the_next_transaction() {
+    let (broker, mut producer) = start("CreateTime");
+    begin(&mut producer);
+    let mut old = std::mem::replace(&mut producer.client, connect(&broker));
+    abort_and_begin(&mut producer);
+
+    let request = AddOffsetsToTxnRequest::default()
+        .with_transactional_id(producer.id.clone())
+        .with_producer_id(producer.producer_id.0.into())
+        .with_producer_epoch(producer.epoch.0)
+        .with_group_id(text(GROUP).into());
+    assert!(!old.try_ask(3, &request).is_ok_and(|response| response.error_code == 0));
+    assert_closes(&mut old);
 }
 
 #[test]

@@ -17,6 +17,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::delegation_tokens::{self, NO_TIME};
+use crate::cores::review_logins;
 use crate::refused::SETTINGS_CHANGED;
 use crate::request::{Context, View};
 
@@ -75,6 +76,11 @@ async fn create(
     };
 
     let image = context.core.image();
+    review_logins(&context.core, [context.client.as_ref()]);
+    if context.client.sasl().is_some_and(|session| session.borrow().is_revoked()) {
+        return Err(ErrorCode::DelegationTokenRequestNotAllowed);
+    }
+
     let (token, hmac) = context.compute(image.security.tokens.len(), planning).await?;
     // A token would outlive an owner that is deleted meanwhile.
     let command = delegation_tokens::conditional(&image, SecurityChange::SetToken { token: token.clone() });

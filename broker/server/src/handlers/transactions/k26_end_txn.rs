@@ -1,18 +1,16 @@
 //! EndTxn
 //!
-//! Behaviour: responds as soon as the decision is durable. The markers are written afterwards. A request that may
-//! belong to an earlier transaction closes its connection (docs/adr/0074-delayed-batches.md).
+//! Behaviour: responds as soon as the decision is durable. The markers are written afterwards.
 //!
 //! Version notes:
 //! - v2 PRODUCER_FENCED (KIP-588), v4 TRANSACTION_ABORTABLE
 //! - v5 transactions V2: the response has the producer id and epoch for the next transaction (KIP-890)
 
-use thalweg_coordinator::transaction::{Producer, TransactionShard, TransactionVersion};
+use thalweg_coordinator::transaction::{Producer, TransactionVersion};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
+use thalweg_protocol::messages::{ApiKey, EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
-use thalweg_replica::partition::SUPERSEDED;
 
 use crate::coordination::transaction_routes;
 use crate::handlers::transactions;
@@ -43,20 +41,15 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
     let version = if context.version > 4 { TransactionVersion::V2 } else { TransactionVersion::V0 };
     let producer = Producer { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
     let (id, commit) = (request.transactional_id.0.as_str(), request.committed);
-    let of = id.to_owned();
-    let end = move |shard: &mut TransactionShard, token, now| shard.end(&of, producer, commit, version, token, now);
-    let asked = if version == TransactionVersion::V2 {
-        transaction_routes::ask(&context.core, id, end).await
-    } else {
-        transaction_routes::ask_unless_delayed(&context.core, id, producer, context.client.opened, end).await
-    };
-    if matches!(asked, Err(SUPERSEDED)) {
-        context.client.abort.abort();
-        return Err(ErrorCode::CoordinatorNotAvailable);
+    if version != TransactionVersion::V2 {
+        super::delayed::refuse(context, ApiKey::EndTxn, id, producer).await?;
     }
-
+    let of = id.to_owned();
+    let asked = transaction_routes::ask(&context.core, id, move |shard, token, now| {
+        shard.end(&of, producer, commit, version, token, now)
+    });
     let may_have_moved = !commit && version == TransactionVersion::V2 && context.core.image().has_had_links();
-    match asked? {
+    match asked.await? {
         // A promotion has aborted its transaction. The coordinator fences it if another producer has taken its name.
         Err(ErrorCode::InvalidProducerIdMapping) if may_have_moved => {
             let (of, timeout_ms) =

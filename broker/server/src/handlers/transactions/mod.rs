@@ -5,6 +5,7 @@
 //!
 //! The shared code here asks a transaction's coordinator, on any node.
 
+mod delayed;
 pub(crate) mod k22_init_producer_id;
 pub(crate) mod k24_add_partitions_to_txn;
 pub(crate) mod k25_add_offsets_to_txn;

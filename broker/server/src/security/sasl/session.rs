@@ -184,6 +184,10 @@ impl Session {
         }
     }
 
+    pub const fn is_revoked(&self) -> bool {
+        self.revoked.is_some()
+    }
+
     /// The time since its revocation; zero for a valid session.
     pub fn revoked_for(&self, now: Instant) -> Duration {
         self.revoked.map_or(Duration::ZERO, |revoked| now.saturating_duration_since(revoked))
