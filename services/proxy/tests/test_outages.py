@@ -73,9 +73,8 @@ def test_a_start_at_the_end_waits_for_the_leader(api, third, settings, begin):
 
 def test_a_commit_waits_for_the_offset_of_a_set_position(api, third):
     topic = api.new_topic_on(3)
-    api.fill(topic, ["first"])
     with api.instance(topic, MANUAL_COMMITS) as instance, ThreadPoolExecutor() as pool:
-        assert await_records(instance) == ["first"]
+        assert await_records(instance) == ["old"]
         instance.commit()
         with third.killed():
             instance.tell("positions/beginning", partitions=place(topic))
