@@ -35,7 +35,9 @@ fn the_old_site_is_fenced_once_when_it_returns() {
     await_settled(&west);
     east.write("other", &numbers(0..1));
 
+    west.refuses("link failover east --topics orders --rehearsal", "was failed over without --rehearsal");
     east.run("link unfence --topics orders");
+    west.run("link failover east --topics orders");
     west.await_cut();
     east.write("orders", &numbers(5..6));
 }

@@ -85,7 +85,7 @@ pub(crate) async fn fence_old_site(site: &impl Site, source: &impl SourceCluster
             Err(error) => outcome = Err(error),
         }
     }
-    record(site, &image, &settled, None).await?;
+    record(site, &image, &settled, Some(SourceFence::Settled)).await?;
     outcome
 }
 

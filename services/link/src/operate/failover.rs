@@ -120,6 +120,9 @@ pub(super) async fn fail_over(
         findings.others.extend(cuts::of_selection(view, selection, cut));
     }
 
+    if is_rehearsal && let Some(seen) = selected.iter().find(|seen| seen.mirror.source_fence.is_some()) {
+        return Err(Refusal::NoRehearsal(seen.status.name.clone()).into());
+    }
     let fencing = Fencing::plan(site, switching, is_rehearsal).await;
     findings.others.extend(fencing.losses().iter().cloned());
     plan.notes.extend(fencing.note().map(str::to_owned));

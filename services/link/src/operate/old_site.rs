@@ -24,8 +24,8 @@ impl<'a> Fencing<'a> {
         let view = switching.view;
         let may_repeat = !is_rehearsal && view.link.state != LinkState::Turned;
         let is_repeated = |seen: &Seen<'_>| {
-            let is_owed = matches!(seen.mirror.source_fence, Some(SourceFence::Owed { .. }));
-            may_repeat && seen.topic.is_failed_over() && seen.topic.fence.is_none() && !is_owed
+            let is_open = matches!(seen.mirror.source_fence, None | Some(SourceFence::Withheld));
+            may_repeat && seen.topic.is_failed_over() && seen.topic.fence.is_none() && is_open
         };
         let mut leaving = switching.selected.clone();
         leaving.retain(|seen| is_unswitched(seen) || is_repeated(seen));

@@ -65,6 +65,8 @@ pub(crate) enum Refusal {
         "`{0}` was failed over, so its source is not fenced and may have more; `thalweg link follow` mirrors it again"
     )]
     FailedOver(String),
+    #[error("`{0}` was failed over without --rehearsal, which fences its source; `thalweg link follow` undoes that")]
+    NoRehearsal(String),
     #[error(transparent)]
     Obstacle(#[from] Obstacle),
     #[error(transparent)]

@@ -79,12 +79,12 @@ pub struct Mirror {
     /// The date at which this copy began. This field and those after it need cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began_ms: Option<i64>,
-    /// Present from a failover that was no rehearsal until its source is fenced.
+    /// Present from a failover that was no rehearsal on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_fence: Option<SourceFence>,
 }
 
-/// The fence that the source of a failed-over topic lacks.
+/// The state of the fence at the source of a failed-over topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum SourceFence {
@@ -92,6 +92,8 @@ pub enum SourceFence {
     Owed { since: MetadataVersion },
     /// The source has been part of another switch, so the link does not set it.
     Withheld,
+    /// It was set, or is needless. It is never set again, because an operator may have lifted it.
+    Settled,
 }
 
 /// The switches that a topic has been through. It outlasts the links, and needs cluster level 6.
@@ -344,7 +346,8 @@ impl ClusterImage {
     pub fn unfenced_sources<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a Topic, SourceFence)> {
         let is_turned = self.links.get(link).is_some_and(|link| link.state == LinkState::Turned);
         let mirrors = self.mirrors(link).take_while(move |_| !is_turned);
-        mirrors.filter_map(|(topic, mirror)| Some((&**topic, mirror.source_fence?)))
+        let fences = mirrors.filter_map(|(topic, mirror)| Some((&**topic, mirror.source_fence?)));
+        fences.filter(|(_, fence)| *fence != SourceFence::Settled)
     }
 
     /// This version, if the cluster level lets links record versions and generations.

@@ -60,7 +60,10 @@ impl Moves {
             let is_turned = image.links[LINK].state == LinkState::Turned;
 
             left.extend(
-                image.mirrors(LINK).filter(|(topic, _)| source_fence(topic).is_some()).map(|(topic, _)| topic.id),
+                image
+                    .mirrors(LINK)
+                    .filter(|(topic, _)| matches!(source_fence(topic), Some(SourceFence::Owed { .. })))
+                    .map(|(topic, _)| topic.id),
             );
             left.retain(|id| {
                 let (Some(own), Some(original)) = (image.topic_by_id(*id), source.topic_by_id(*id)) else {
