@@ -18,7 +18,7 @@ use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
 
 pub(super) use self::codec::{CommitRecord, KEY_VERSION};
 pub use self::foreign::ForeignLog;
-use self::table::{COMMIT_BYTES_MAX, ChangeNumber, CommitTable, TABLE_BYTES_MAX};
+use self::table::{COMMIT_BYTES_MAX, ChangeNumber, CommitTable, TABLE_BYTES_MAX, committer};
 use super::ErrorCode;
 use super::append::{Change, Completion};
 use super::effect::{Effect, Producer};
@@ -54,8 +54,11 @@ impl Commits {
     /// Follows a durable record of a transactional id.
     pub(super) fn follow(&mut self, id: &str, record: &Metadata) {
         // The completion of a withdrawn commit must not bring it back.
-        if record.state == State::CompleteCommit && self.copied.get(id, record.producer.id).is_some() {
-            return;
+        if record.state == State::CompleteCommit {
+            let (producer, epoch) = committer(record);
+            if self.copied.get(id, producer).is_some_and(|copied| copied.epoch == epoch) {
+                return;
+            }
         }
         self.own.follow(id, record, &mut self.changes);
     }

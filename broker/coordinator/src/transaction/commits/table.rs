@@ -150,7 +150,7 @@ impl CommitTable {
 }
 
 /// The producer id and epoch of the EndTxn. With transactions V2, the record has those of the next transaction.
-fn committer(record: &Metadata) -> (ProducerId, i16) {
+pub(super) fn committer(record: &Metadata) -> (ProducerId, i16) {
     let epoch = record.producer.epoch.0;
     if !record.client_version.bumps_epochs() {
         return (record.producer.id, epoch);

@@ -87,6 +87,21 @@ impl Site {
         self.shard.report_commits(0, None, true, now()).commits
     }
 
+    fn withdraw(&mut self, topics: &[&str]) {
+        let topics = topics.iter().map(ToString::to_string).collect();
+        while let Some(effects) = self.shard.withdraw_commits(&topics, now()) {
+            self.act(effects);
+        }
+    }
+
+    /// Of the last transaction's records, only the completion stays.
+    fn compact_and_restart(&mut self) {
+        let completion = self.log.pop().unwrap();
+        self.log.truncate(self.log.len() - 3);
+        self.log.push(completion);
+        self.restart();
+    }
+
     fn copy(&mut self, mut commits: Vec<Commit>) {
         while let Some(effects) = self.shard.copy_commits(&mut commits, now()) {
             self.act(effects);
@@ -148,9 +163,7 @@ fn a_rewind_withdraws_an_own_commit_until_it_is_copied_back() {
     let producer = site.transact("sink", V0);
     let commits = site.commits();
 
-    while let Some(effects) = site.shard.withdraw_commits(&["orders".to_owned()].into(), now()) {
-        site.act(effects);
-    }
+    site.withdraw(&["orders"]);
     site.restart();
     assert_eq!(site.commit("sink", producer, V0), UNKNOWN);
 
@@ -158,6 +171,17 @@ fn a_rewind_withdraws_an_own_commit_until_it_is_copied_back() {
     assert!(site.commit("sink", producer, V0).is_ok());
     let next = site.transact("sink", V0);
     assert!(site.commit("sink", next, V0).is_ok());
+}
+
+#[test]
+fn a_withdrawal_hides_no_later_commit() {
+    let mut site = Site::new(10);
+    site.transact("sink", V0);
+    site.withdraw(&["orders"]);
+    let later = site.transact("sink", V0);
+
+    site.compact_and_restart();
+    assert!(site.commit("sink", later, V0).is_ok());
 }
 
 #[test]
