@@ -39,9 +39,9 @@ impl Commit {
         self.producer == other.producer && self.id == other.id
     }
 
-    /// False if its topics are unknown.
-    pub fn names_any(&self, topics: &BTreeSet<String>) -> bool {
-        self.topics.as_ref().is_some_and(|own| !own.is_disjoint(topics))
+    /// A commit whose topics are unknown may have records in any.
+    pub fn may_be_in(&self, topics: &BTreeSet<String>) -> bool {
+        !topics.is_empty() && self.topics.as_ref().is_none_or(|own| !own.is_disjoint(topics))
     }
 }
 

@@ -97,7 +97,7 @@ impl Commits {
     /// The records that withdraw the commits in these topics.
     fn withdrawals(&self, topics: &BTreeSet<String>) -> Vec<Commit> {
         let standing = self.copied.all().filter(|commit| commit.outcome == CommitOutcome::Committed);
-        let affected = standing.chain(self.own.all()).filter(|commit| commit.names_any(topics));
+        let affected = standing.chain(self.own.all()).filter(|commit| commit.may_be_in(topics));
         affected.map(|commit| Commit { outcome: CommitOutcome::Withdrawn, ..commit.clone() }).collect()
     }
 

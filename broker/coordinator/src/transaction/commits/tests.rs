@@ -185,6 +185,18 @@ fn a_withdrawal_hides_no_later_commit() {
 }
 
 #[test]
+fn a_rewind_withdraws_a_commit_whose_topics_are_unknown() {
+    let mut site = Site::new(10);
+    let producer = site.transact("sink", V0);
+    site.compact_and_restart();
+
+    site.withdraw(&[]);
+    assert!(site.commit("sink", producer, V0).is_ok());
+    site.withdraw(&["orders"]);
+    assert_eq!(site.commit("sink", producer, V0), UNKNOWN);
+}
+
+#[test]
 fn the_oldest_copies_give_way_and_pages_bring_the_rest() {
     let commit = |producer: i64| Commit {
         id: format!("sink-0-{producer}"),

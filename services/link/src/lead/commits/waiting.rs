@@ -151,7 +151,7 @@ impl Waiting {
         self.cursors.clear();
         self.rewound.extend(mirrors);
         for batch in &mut self.batches {
-            batch.commits.retain(|commit| commit.topics.is_some() && !commit.names_any(source_names));
+            batch.commits.retain(|commit| !commit.may_be_in(source_names));
         }
     }
 
