@@ -56,7 +56,8 @@ impl TransactionShard {
         }
         // A producer's own abort of a broken transaction spares it the fence.
         let is_outdated = self.transaction(id).is_some_and(|known| self.forks.has_outdated(&known.current));
-        if commit || is_outdated {
+        let is_repetition = commit && self.has_completed_alone(id, producer);
+        if (commit || is_outdated) && !is_repetition {
             self.check_forks(id, commit)?;
         }
         let transaction = self.transaction(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;

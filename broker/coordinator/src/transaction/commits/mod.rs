@@ -231,6 +231,20 @@ impl TransactionShard {
         Some(Err(ErrorCode::InvalidProducerIdMapping))
     }
 
+    /// Whether the id's last transaction has committed, and is known as the only one of this producer's epoch.
+    /// A fork of the coordinator's log cannot have changed that outcome.
+    pub(super) fn has_completed_alone(&self, id: &str, producer: Producer) -> bool {
+        let Some(current) = self.transaction(id).map(|transaction| &transaction.current) else { return false };
+        let Some(commit) = self.commits.own.get(id, producer.id) else { return false };
+
+        // Compaction has removed the topics' names together with any earlier transactions of the epoch.
+        let is_history_known = current.client_version.bumps_epochs() || commit.topics.is_some();
+        current.state == State::CompleteCommit
+            && committer(current) == (producer.id, producer.epoch.0)
+            && commit.outcome == CommitOutcome::Committed
+            && is_history_known
+    }
+
     /// For a transactional id that has no producer in this cluster.
     pub(super) fn describe_copied(&self, id: &str) -> Option<Described> {
         let commit = self.commits.newest_copied(id)?;
