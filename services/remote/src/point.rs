@@ -74,6 +74,9 @@ pub(crate) struct Point {
     /// The producers' last commits whose records are all in the cut, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) commits: Vec<Commit>,
+    /// In the seed of one topic: the ids of the other topics in which its commits have records.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) commit_topics: BTreeMap<String, Uuid>,
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]

@@ -90,6 +90,7 @@ impl Wanted {
         }
         let Scope::Topic { saved_name, restored_name } = &self.scope else { return Some(point) };
 
+        super::commits::keep_of_topic(&mut point, saved_name, restored_name);
         let wanted_id = self.source.topic_id;
         point.topics.retain(|topic| topic.name == *saved_name && (wanted_id.is_none() || topic.id == wanted_id));
         let topic = point.topics.first_mut()?;
@@ -102,7 +103,6 @@ impl Wanted {
         for topics in point.groups.values_mut() {
             *topics = topics.remove(saved_name).map(|offsets| (restored_name.clone(), offsets)).into_iter().collect();
         }
-        super::commits::keep_of_topic(&mut point.commits, saved_name, restored_name);
         point.records.clear();
         point.features.clear();
         Some(point)
