@@ -81,7 +81,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let writable: Vec<_> = writable.filter(|topic| topic.active_mirror().is_none() && topic.fence.is_none()).collect();
     plan.notes.extend(writable.iter().map(|topic| format!("`{}` stops taking writes here.", topic.name)));
 
-    let moved = Moved::find(site, &before, &|topic| names.iter().any(|name| name == topic)).await;
+    let moved = Moved::find_in(site, &before, names.clone()).await;
     plan.notes.extend(moved.handed_back());
 
     let findings = find_losses(site, &image, &plan, losses).await;

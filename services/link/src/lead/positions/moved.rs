@@ -34,6 +34,12 @@ impl Moved {
         let copied = image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage.is_copying());
         let mut topics: Vec<String> = copied.map(|(topic, _)| topic.name.to_string()).collect();
         topics.retain(|topic| is_topic(topic));
+        Self::find_in(site, link, topics).await
+    }
+
+    /// Looks at these mirrors, which may be promoted.
+    pub(crate) async fn find_in(site: &impl Site, link: &Link, mut topics: Vec<String>) -> Self {
+        let image = site.image();
         topics.sort();
 
         let is_copied = link.spec.follows.offsets && link.spec.prefix.is_empty();
@@ -96,7 +102,7 @@ impl Moved {
         let groups: BTreeSet<&str> = self.positions.iter().map(|position| position.group.as_str()).collect();
         let names = Vec::from_iter(groups).join("`, `");
         (!names.is_empty())
-            .then(|| format!("these groups have moved here, and get the source's positions again: `{names:.500}`"))
+            .then(|| format!("these groups have committed here, and go back to the source's positions: `{names:.500}`"))
     }
 }
 
