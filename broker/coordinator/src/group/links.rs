@@ -1,8 +1,9 @@
 //! The group coordinator's part in links: their cuts (ADR 0061), and the positions that they copy (ADR 0082).
 
 use thalweg_messages::link::MovedPosition;
-use thalweg_protocol::StrBytes;
+use thalweg_model::metadata::Mirror;
 use thalweg_protocol::records::BatchView;
+use thalweg_protocol::{LeaderEpoch, StrBytes};
 
 use super::append::Change;
 use super::caller::own;
@@ -93,13 +94,29 @@ impl GroupShard {
         let name = own(&topic.name);
         let no_readers = self.check_no_readers(reset, &|name| name == topic.name);
 
+        let has_readers = || {
+            let is_topic = |name: &str| name == topic.name;
+            group.is_some_and(|group| !group.readers_of(&is_topic, &self.cx.cluster).is_empty())
+        };
+        let mut partitions = self.cx.cluster.topic(&topic.name).into_iter().flat_map(|found| &found.partitions);
+        // A rewind at level 7 has recorded a fork, and has handed the unmarked positions back.
+        let is_handed_back =
+            mirror.is_some_and(|mirror| mirror.has_returned) && partitions.any(|info| info.forks.last().is_some());
+
         let mut outcome = Ok(());
         for (partition, at) in &topic.offsets {
             let present = group.and_then(|group| group.offsets.of(&name, *partition));
             let present = present.filter(|present| present.is_of(topic.id));
             let wanted = self.offset_of_reset(topic, at);
 
-            let value = match (reset.rule.judge(mirror, present.map(CommittedOffset::position), at.offset), present) {
+            let verdict = match present.zip(mirror) {
+                Some((present, mirror)) if reset.rule == ResetRule::Following && present.writer == Writer::Unknown => {
+                    present.judge_unmarked(mirror, at.offset, !is_handed_back && has_readers())
+                }
+                _ => reset.rule.judge(mirror, present.map(CommittedOffset::position), at.offset),
+            };
+
+            let value = match (verdict, present) {
                 (Verdict::Keep, _) => continue,
                 (Verdict::Mark(writer), Some(present)) => {
                     CommittedOffset { committed_at: wanted.committed_at, ..present.clone() }.written_by(writer)
@@ -146,6 +163,17 @@ impl Group {
 impl CommittedOffset {
     const fn position(&self) -> Position {
         Position { offset: self.offset, writer: self.writer }
+    }
+
+    /// Release 0.4.0 has recorded no writers. A position that is ahead of the source's stays if that release would have
+    /// kept it. Otherwise the source's may have been reset during the upgrade.
+    fn judge_unmarked(&self, mirror: &Mirror, at_source: i64, has_readers: bool) -> Verdict {
+        let has_epoch = self.leader_epoch != LeaderEpoch::NONE;
+        let is_in_use = has_readers || has_epoch && !mirror.has_returned;
+        if is_in_use && self.offset > at_source {
+            return Verdict::Mark(Writer::Client { copy: mirror.began, moved_at: at_source });
+        }
+        Verdict::Replace
     }
 
     fn is_like(&self, other: &Self) -> bool {
