@@ -3,7 +3,7 @@
 use std::alloc::{GlobalAlloc, Layout};
 use std::time::Duration;
 
-use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set_default, mi_option_t};
+use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_purge_delay, mi_option_set_default};
 use mimalloc::MiMalloc;
 use thalweg_model::config::Config;
 use thalweg_reactor::count_allocation;
@@ -47,16 +47,13 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// `mi_option_purge_delay`, which the crate does not name.
-const PURGE_DELAY: mi_option_t = 15;
-
 /// Freed memory stays for 10 minutes, unless `MIMALLOC_PURGE_DELAY` says otherwise. At mimalloc's own 1 s the kernel
 /// clears the pages of large batches over and over, for a quarter of the broker's CPU. Called before there is a second
 /// thread.
 #[expect(unsafe_code, reason = "mimalloc's options have no safe interface")]
 pub(crate) fn keep_freed_memory() {
     // SAFETY: it takes two numbers, and no other thread reads the options yet.
-    unsafe { mi_option_set_default(PURGE_DELAY, 600_000) };
+    unsafe { mi_option_set_default(mi_option_purge_delay, 600_000) };
 }
 
 /// Budgets below this size for each core leave no room for transparent huge pages.
@@ -174,12 +171,5 @@ mod tests {
         assert_eq!([0, 25, 25, 10].map(|excess_kib| percent_after(excess_kib, 0)), [100, 90, 90, 90]);
         assert_eq!(percent_after(1 << 20, 0), 25);
         assert_eq!([25, 25, 1000].map(|ms| percent_after(0, ms)), [50, 75, 100]);
-    }
-
-    #[test]
-    #[expect(unsafe_code, reason = "mimalloc's options have no safe interface")]
-    fn the_number_names_the_option_whose_default_is_one_second() {
-        // SAFETY: it takes a number, and nobody sets options meanwhile.
-        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) }, 1000);
     }
 }

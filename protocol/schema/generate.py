@@ -3,9 +3,8 @@
 
     schema/generate.py kafka-clients-4.x.jar && cargo fmt -p thalweg-protocol
 
-kafka/version.txt says which release that is. src/shape/ gets the shape of every request and response,
-src/response_errors/table.rs the error codes of every response, and src/newer/ the messages that the message crate does
-not know yet, or not in their newest version. What comes next is in README.md.
+kafka/version.txt says which release that is. src/shape/ gets the shape of every request and response, and
+src/response_errors/table.rs the error codes of every response. What comes next is in README.md.
 """
 
 import sys
@@ -13,7 +12,6 @@ from pathlib import Path
 
 from definitions import read_apis
 from errors import write_error_codes
-from messages import write_messages
 from shapes import write_shapes
 
 CRATE = Path(__file__).resolve().parent.parent
@@ -27,8 +25,7 @@ def main() -> None:
     write_shapes(CRATE / "src" / "shape" / "requests.rs", "request", [api.request for api in apis])
     write_shapes(CRATE / "src" / "shape" / "responses.rs", "response", [api.response for api in apis])
     write_error_codes(CRATE / "src" / "response_errors" / "table.rs", apis)
-    newer = write_messages(CRATE / "src" / "newer", apis)
-    print(f"Kafka {release}; the message crate lacks {', '.join(newer)}")
+    print(f"Kafka {release}")
 
 
 main()

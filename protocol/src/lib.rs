@@ -16,9 +16,10 @@ pub mod jaas;
 pub mod java_regex;
 pub mod java_text;
 pub mod metadata_response;
-mod newer;
 pub mod proxy_header;
 mod quoted;
+#[cfg(feature = "recode")]
+pub mod recode;
 pub mod records;
 pub mod redact;
 pub mod request;
@@ -40,8 +41,8 @@ pub use fetch_response::{FetchBody, FetchLayout, FetchPartition, FetchTopic};
 pub use fetch_view::{FetchView, FetchedPartition, TopicView};
 pub use frame::{FrameError, FrameLimits, frame_len};
 pub use header::{HeadError, RequestHead, parse_head};
+pub use kafka_protocol::messages;
 pub use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request, StrBytes, VersionRange};
-pub use newer::messages;
 pub use quoted::{Quoted, shorten};
 pub use request::{DecodeError, decode_request};
 pub use response::{EncodeError, decode_response, encode_response, encode_small_response};
@@ -55,4 +56,4 @@ pub use types::{
 pub use wire::WireError;
 
 /// A list that usually has one element, and then needs no allocation.
-pub type Few<T> = smallvec::SmallVec<[T; 1]>;
+pub type Few<T> = smallvec::SmallVec<T, 1>;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 /// Most responses are one piece.
-type Pieces = smallvec::SmallVec<[Bytes; 1]>;
+type Pieces = smallvec::SmallVec<Bytes, 1>;
 
 const JOINED_MAX_BYTES: usize = 4096;
 

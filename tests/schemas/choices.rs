@@ -1,7 +1,7 @@
 //! The seeded choices of a generator.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 pub(crate) struct Choices(StdRng);
 

@@ -352,7 +352,7 @@ pub fn free_ports(wanted: usize) -> Result<Vec<Ports>> {
         .filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
         .take(4 * wanted)
         .collect();
-    let sets: Vec<Ports> = free.chunks_exact(4).filter_map(|ports| ports.try_into().ok()).collect();
+    let sets: Vec<Ports> = free.as_chunks().0.to_vec();
     ensure!(sets.len() == wanted, "no {} ports are free from {} to {}", 4 * wanted, PORTS.start, PORTS.end);
     Ok(sets)
 }

@@ -81,7 +81,7 @@ impl Shared {
         }
         let limit = self.settings.records;
         let take = |taken: u64| Some(taken + wanted.min(limit - taken.min(limit)));
-        let before = self.taken.fetch_update(Ordering::AcqRel, Ordering::Acquire, take).unwrap_or(limit);
+        let before = self.taken.try_update(Ordering::AcqRel, Ordering::Acquire, take).unwrap_or(limit);
         wanted.min(limit - before.min(limit))
     }
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 const BYTES_MAX: usize = 1 << 30;
 
 pub(crate) fn encoded(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("jobs and outputs are plain data")
+    postcard::to_vec(value).expect("jobs and outputs are plain data")
 }
 
 pub(crate) fn write<const N: usize>(to: &mut impl Write, parts: [&[u8]; N]) -> io::Result<()> {

@@ -43,7 +43,7 @@ impl Stake {
 
         // Earlier borrowers keep their larger parts until their own renewals.
         let previous = self.loan;
-        let _always = lender.lent.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |lent| {
+        let _always = lender.lent.try_update(Ordering::Relaxed, Ordering::Relaxed, |lent| {
             let to_others = lent - previous;
             self.loan = wanted.min(all_offered.saturating_sub(to_others));
             Some(to_others + self.loan)
@@ -103,7 +103,7 @@ impl Slots {
     }
 
     pub fn take(&self) -> Option<Slot> {
-        self.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(1)).ok()?;
+        self.free.try_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(1)).ok()?;
         Some(Slot { free: Arc::clone(&self.free) })
     }
 

@@ -273,7 +273,8 @@ mod tests {
             let (id, secret) = ("EXAMPLEID".to_owned(), "example/secret+key".to_owned());
             let key = AccessKey { id, secret, session_token: token.map(str::to_owned) };
             let keys = AwsKeys { key, region: None, default_region: None };
-            let message = keys.first_message(host, date.parse::<jiff::Timestamp>().unwrap().into()).unwrap();
+            let message =
+                keys.first_message(host, date.parse::<jiff::Timestamp>().unwrap().try_into().unwrap()).unwrap();
 
             let mut expected = json!({
                 "version": "2020_10_22",

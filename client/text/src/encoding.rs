@@ -24,12 +24,8 @@ pub fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let digit = |letter: &u8| char::from(*letter).to_digit(16);
-    text.chunks_exact(2)
-        .map(|pair| match pair {
-            [high, low] => u8::try_from(digit(high)? << 4 | digit(low)?).ok(),
-            _ => None,
-        })
-        .collect()
+    let (pairs, _) = text.as_chunks();
+    pairs.iter().map(|[high, low]| u8::try_from(digit(high)? << 4 | digit(low)?).ok()).collect()
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use super::{Field, Kind, Schema};
 use crate::api::known_versions;
 use crate::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use crate::messages::{ApiKey, FetchRequest, MetadataRequest, ProduceRequest};
+use crate::recode::{recode_request, recode_response};
 use crate::request::{DecodeError, ProduceBody, ProducePartition, ProduceTopic, decode_request};
 use crate::types::PartitionIndex;
 use crate::wire::{WireError, put_unsigned_varint};
@@ -143,13 +144,12 @@ fn what_fits_a_shape_is_decoded_to_its_last_byte() {
             let body = Scribe::write(schema(api), version, seed * 7919);
             assert_eq!(check_body(api as i16, version, &body), Ok(0), "{api:?} version {version} seed {seed}");
             let mut rest = body.clone();
-            let decoded = api
-                .recode_request(version, &mut rest)
+            let decoded = recode_request(api, version, &mut rest)
                 .unwrap_or_else(|error| panic!("{api:?} version {version} seed {seed}: {error:#}"));
             assert_eq!(rest.len(), 0, "{api:?} version {version} seed {seed}: bytes are left");
             let mut again = decoded.written.unwrap();
             assert_eq!(check_body(api as i16, version, &again), Ok(0), "{api:?} version {version} seed {seed}");
-            assert_eq!(api.recode_request(version, &mut again).unwrap().text, decoded.text);
+            assert_eq!(recode_request(api, version, &mut again).unwrap().text, decoded.text);
         }
     }
 }
@@ -162,7 +162,7 @@ fn responses_have_their_shapes() {
             let (body, case) = (Scribe::write(schema, version, seed * 7919), format!("{api:?} {version} seed {seed}"));
             assert_eq!(check_response(api as i16, version, &body), Ok(0), "{case}");
             let mut rest = body.clone();
-            api.recode_response(version, &mut rest).unwrap_or_else(|error| panic!("{case}: {error:#}"));
+            recode_response(api, version, &mut rest).unwrap_or_else(|error| panic!("{case}: {error:#}"));
             assert_eq!(rest.len(), 0, "{case}: bytes are left");
         }
     }
@@ -358,7 +358,7 @@ proptest! {
         }
         if let Ok(behind) = check_body(api as i16, version, &body) {
             let mut rest = body.freeze();
-            if api.recode_request(version, &mut rest).is_ok() {
+            if recode_request(api, version, &mut rest).is_ok() {
                 prop_assert_eq!(rest.len(), behind, "{:?} version {}: the walk and the decoder disagree", api, version);
             }
         }

@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use kafka_protocol::protocol::{Encodable, HeaderVersion, StrBytes};
 
@@ -48,7 +48,7 @@ macro_rules! responses {
 
 #[test]
 fn every_response_of_every_version_is_told_the_time() {
-    let mut seen = BTreeSet::new();
+    let mut seen = HashSet::new();
     responses! { seen;
     with
         Produce: ProduceResponse,

@@ -46,7 +46,7 @@ impl Loan {
     pub(crate) fn raise(&mut self, wanted: usize, total: usize) -> bool {
         let more = |lent: usize| wanted.saturating_sub(self.amount).min(total.saturating_sub(lent));
         let (Ok(lent) | Err(lent)) =
-            self.pool.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |lent| Some(lent + more(lent)));
+            self.pool.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |lent| Some(lent + more(lent)));
 
         let added = more(lent);
         self.amount += added;

@@ -88,7 +88,8 @@ async fn last_batch_from(disk: &dyn Disk, path: &Path, position: u64) -> Result<
 /// The position of a batch near the segment's end, by its index. Zero without one.
 async fn late_position(disk: &dyn Disk, dir: &Path, base: KafkaOffset) -> u64 {
     let index = disk.read_file(&file_path(dir, base, FileKind::OffsetIndex)).await.unwrap_or_default();
-    let positions = index.chunks_exact(INDEX_ENTRY_BYTES).rev().filter_map(|entry| entry.last_chunk::<4>().copied());
+    let (entries, _) = index.as_chunks::<INDEX_ENTRY_BYTES>();
+    let positions = entries.iter().rev().filter_map(|entry| entry.last_chunk::<4>().copied());
     let mut used = positions.map(u32::from_be_bytes).filter(|position| *position > 0);
     used.nth(INDEX_ENTRIES_BACK).map_or(0, u64::from)
 }

@@ -2,6 +2,7 @@
 
 use thalweg_messages::admin::{self, AdminReply, AdminRequest};
 use thalweg_protocol::messages::ApiKey;
+use thalweg_protocol::recode::recode_response;
 
 use crate::acls::doors::Doors;
 use crate::every_api::{World, body, request};
@@ -37,7 +38,7 @@ fn ask(client: &mut Client, key: ApiKey, version: i16, world: &World) -> String 
     assert!(client.send(&frame(&request(key, version, &body(key, version, world)))));
     let Reply::Answer(mut answer) = client.reply(PATIENCE) else { panic!("no answer to {key:?} version {version}") };
     drop(answer.split_to(if key.response_header_version(version) >= 1 { 5 } else { 4 }));
-    key.recode_response(version, &mut answer).unwrap().text
+    recode_response(key, version, &mut answer).unwrap().text
 }
 
 fn codes(answer: &str) -> impl Iterator<Item = &str> {

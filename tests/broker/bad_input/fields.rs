@@ -22,6 +22,7 @@ use thalweg_protocol::messages::{
     JoinGroupRequest, OffsetCommitRequest, ProduceRequest, ProducerId, ShareFetchRequest, ShareGroupHeartbeatRequest,
     StreamsGroupHeartbeatRequest, SyncGroupRequest, TopicName, TransactionalId,
 };
+use thalweg_protocol::recode::recode_response;
 use thalweg_testkit::Broker;
 
 use crate::every_api::{World, body, flexible, request};
@@ -51,7 +52,7 @@ pub fn well_formed(broker: &Broker) {
             panic!("no answer to {key:?} version {version}")
         };
         drop(answer.split_to(if key.response_header_version(version) >= 1 { 5 } else { 4 }));
-        let answer = key.recode_response(version, &mut answer).unwrap().text;
+        let answer = recode_response(key, version, &mut answer).unwrap().text;
         let mut codes =
             answer.split("error_code: ").skip(1).map(|rest| rest.split([',', ' ']).next().unwrap_or_default());
         if codes.any(|code| !expected(key, version).contains(&code)) {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use thalweg_model::limits::PEER_SILENCE_MAX;
 use thalweg_testkit::{Broker, Stopwatch};
 

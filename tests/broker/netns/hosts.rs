@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::ops::RangeInclusive;
 use std::process::{Command, Stdio};
+use std::slice;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
@@ -99,7 +100,7 @@ pub(crate) fn on_hosts(count: usize, test: impl FnOnce(Hosts)) {
 /// The same where only the first hosts found the cluster. On the others nothing runs yet.
 pub(crate) fn on_some_hosts(count: usize, founders: usize, test: impl FnOnce(Hosts)) {
     let _beside = BESIDE.read().unwrap_or_else(PoisonError::into_inner);
-    run(count, &[1..=founders], test);
+    run(count, slice::from_ref(&(1..=founders)), test);
 }
 
 /// The same with two clusters, on hosts 1 to 3 and 4 to 6.
@@ -111,7 +112,7 @@ pub(crate) fn on_two_sites(test: impl FnOnce(Hosts)) {
 /// The same while no other test of this program runs.
 pub(crate) fn alone_on_hosts(count: usize, test: impl FnOnce(Hosts)) {
     let _alone = BESIDE.write().unwrap_or_else(PoisonError::into_inner);
-    run(count, &[1..=count], test);
+    run(count, slice::from_ref(&(1..=count)), test);
 }
 
 /// `clusters` has the founders of each. Further hosts belong to the first.

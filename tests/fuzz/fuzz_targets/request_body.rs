@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
+use thalweg_protocol::recode::{recode_request};
 use thalweg_protocol::known_versions;
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::request::check_body;
@@ -18,7 +19,7 @@ fuzz_target!(|data: &[u8]| {
     // The walk lets it pass, so decoding it must not ask for more memory than the process may have.
     let mut rest = Bytes::copy_from_slice(body);
     // (What is written again does not matter: some message types miscount unknown tagged fields when they write them.)
-    if api.recode_request(version, &mut rest).is_ok() {
+    if recode_request(api, version, &mut rest).is_ok() {
         assert_eq!(rest.len(), behind, "{api:?} version {version}: the walk and the decoder disagree");
     }
 });

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use thalweg_raft::MessageLimits;
 use thalweg_raft_types::GroupId;
 use thalweg_replica::replication::Request;

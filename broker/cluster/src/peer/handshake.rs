@@ -170,7 +170,7 @@ impl Facts {
     /// newer metadata.
     pub(super) fn check_levels(&self, other: &Self) -> Result<(), String> {
         let of_cluster = |facts: &Self, node: &Self| {
-            let level = Some(facts.level).filter(|_| !facts.cluster.is_empty())?;
+            let level = (!facts.cluster.is_empty()).then_some(facts.level)?;
             compatibility::misfit(node.node, node.levels, level)
         };
         let refusal = of_cluster(self, other)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use thalweg_model::state_memory::{Kind, StateMemory};
 use thalweg_protocol::{KafkaOffset, StrBytes, TimestampMs, records};
 use uuid::Uuid;

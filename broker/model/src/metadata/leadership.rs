@@ -47,7 +47,7 @@ impl Leadership {
     pub fn learn(&self, told: Leader) -> bool {
         let newer = |known: Leader| told.epoch > known.epoch || told.epoch == known.epoch && known.node.is_none();
         let update = |bits: u64| (newer(unpack(bits)) && bits != pack(told)).then(|| pack(told));
-        self.leader.fetch_update(Ordering::Relaxed, Ordering::Relaxed, update).is_ok()
+        self.leader.try_update(Ordering::Relaxed, Ordering::Relaxed, update).is_ok()
     }
 
     /// Clears the leader if it is `lost`, and keeps the epoch.
@@ -56,7 +56,7 @@ impl Leadership {
             let known = unpack(bits);
             (known.node == Some(lost)).then(|| pack(Leader { node: None, ..known }))
         };
-        self.leader.fetch_update(Ordering::Relaxed, Ordering::Relaxed, update).is_ok()
+        self.leader.try_update(Ordering::Relaxed, Ordering::Relaxed, update).is_ok()
     }
 
     /// Those of `replicas` that are in sync.

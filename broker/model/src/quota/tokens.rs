@@ -27,7 +27,7 @@ impl Tokens {
     ) -> Result<Duration, Duration> {
         let now = micros(now);
         let cost = Duration::try_from_secs_f64(count as f64 / per_second).map_or(u64::MAX / 2, micros);
-        let taken = self.empty_at.fetch_update(Relaxed, Relaxed, |empty_at| {
+        let taken = self.empty_at.try_update(Relaxed, Relaxed, |empty_at| {
             let owes = empty_at > now;
             (!strict || !owes).then(|| empty_at.max(now.saturating_sub(micros(burst))).saturating_add(cost))
         });

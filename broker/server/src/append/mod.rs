@@ -199,7 +199,7 @@ async fn append_own(
 ) -> Result<Appended, ProduceRejection> {
     let item =
         Item { slot: (0, 0), group, records, transactional: None, connected_at: None, guard: None, checked: None };
-    let execute = move |core| execute(core, Few::from_buf([item]), ACKS_ALL, timeout, Admitted::FromBroker);
+    let execute = move |core| execute(core, Few::inline([item]), ACKS_ALL, timeout, Admitted::FromBroker);
     let outcome = core.on(core.owner(group), execute).await.ok().and_then(|mut part| part.outcomes.pop());
     outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)
 }

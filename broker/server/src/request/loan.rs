@@ -22,7 +22,7 @@ pub(crate) struct PartitionShare {
 
 impl Loan {
     pub(crate) const fn new(held: Held) -> Self {
-        Self { _held: held, shares: Few::new_const() }
+        Self { _held: held, shares: Few::new() }
     }
 
     /// Notes one partition's chunks, each of whole batches.

@@ -118,7 +118,7 @@ impl Wanted {
 
 /// An FNV-1a hash of the client instance id and its subscription.
 fn subscription_id(id: Uuid, metrics: &BTreeSet<String>, interval_ms: i32) -> i32 {
-    let names = metrics.iter().flat_map(|metric| metric.bytes().chain([b',']));
+    let names = metrics.iter().flat_map(|metric| metric.bytes().chain(*b","));
     let bytes = id.as_bytes().iter().copied().chain(names).chain(interval_ms.to_be_bytes());
     let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
     hash.cast_signed()

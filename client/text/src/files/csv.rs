@@ -6,7 +6,7 @@ use super::rows::{Cells, Dialect, Rows};
 use super::{Flaw, Numbered, Options, Record, Written, unreadable};
 
 /// In order of preference. Cells and headings often have commas without quotes, and rarely the other two.
-const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
+const DELIMITERS: [u8; 3] = *b"\t;,";
 /// The part of a file whose rows decide the delimiter.
 const SAMPLE_BYTES: u64 = 4 << 20;
 

@@ -134,7 +134,7 @@ pub fn forms(data: &[u8]) {
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     /// The fuzzers themselves run in `.ci/full`.
     #[test]

@@ -30,7 +30,8 @@ pub(super) async fn lines(call: &Call, format: Format, page: &[Found]) -> Result
         (Format::Schema(_), _) => decode_some(call, page).await?,
         _ => page.iter().flat_map(|found| SIDES.map(|side| plain(format, found.part(side)))).collect(),
     };
-    Ok(page.iter().zip(texts.chunks_exact(SIDES.len())).map(|(found, texts)| line(found, texts)).collect())
+    let (texts, _) = texts.as_chunks::<{ SIDES.len() }>();
+    Ok(page.iter().zip(texts).map(|(found, texts)| line(found, texts)).collect())
 }
 
 impl Found {

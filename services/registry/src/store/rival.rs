@@ -93,6 +93,6 @@ impl Store {
         let Some(known) = self.rival() else { return (None, !nodes.is_empty() && lists.len() == nodes.len()) };
         let coordinator = self.client.clone().find_coordinator(Key::Group(&known)).await;
         let is_gone = coordinator.is_ok_and(|coordinator| lists.contains_key(&coordinator.node));
-        (Some(known).filter(|_| !is_gone), is_gone)
+        ((!is_gone).then_some(known), is_gone)
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn run(global: &Global, registry: &Registry, arguments: &Arguments) -
         }
     };
     let shown = Shown {
-        subject: Some(subject).filter(|_| version > 0),
+        subject: (version > 0).then_some(subject),
         version: Some(version).filter(|version| *version > 0),
         id: Some(id).filter(|id| *id > 0).or(arguments.id),
         guid,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use thalweg_messages::admin::MoveReason;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;

@@ -215,7 +215,7 @@ impl Bench {
                 for group in groups {
                     *out += &format!(
                         "{} {} {} {}\n",
-                        &*group.group_id, &*group.protocol_type, group.group_state, group.group_type
+                        *group.group_id, &*group.protocol_type, group.group_state, group.group_type
                     );
                 }
                 if out.is_empty() {
@@ -429,14 +429,12 @@ impl Bench {
         let partition = |(index, offset): (&str, &str)| {
             let expected = command.get("if").map(|offset| offset.parse::<i64>().unwrap().to_be_bytes());
             let condition = expected.map(|offset| (EXPECTED_OFFSET_TAG, Bytes::copy_from_slice(&offset)));
-            OffsetCommitRequestPartition {
-                unknown_tagged_fields: condition.into_iter().collect(),
-                ..Default::default()
-            }
-            .with_partition_index(index.parse().unwrap())
-            .with_committed_offset(offset.parse().unwrap())
-            .with_committed_leader_epoch(command.number("epoch", -1))
-            .with_committed_metadata(command.get("metadata").map(string))
+            OffsetCommitRequestPartition::default()
+                .with_unknown_tagged_fields(condition.into_iter().collect())
+                .with_partition_index(index.parse().unwrap())
+                .with_committed_offset(offset.parse().unwrap())
+                .with_committed_leader_epoch(command.number("epoch", -1))
+                .with_committed_metadata(command.get("metadata").map(string))
         };
         let topic = OffsetCommitRequestTopic::default()
             .with_name(TopicName(string(command.text("topic", "t"))))

@@ -112,7 +112,7 @@ impl Names {
                 for topic in &fetch.topics {
                     for partition in &topic.partitions {
                         text +=
-                            &format!(" {}-{}={}", &*topic.name, partition.partition_index, partition.committed_offset);
+                            &format!(" {}-{}={}", *topic.name, partition.partition_index, partition.committed_offset);
                         if partition.error_code != 0 {
                             text += &format!(" {}", error(partition.error_code));
                         }
@@ -153,7 +153,7 @@ impl Names {
             Response::DeleteGroups(results) => {
                 let results: Vec<String> = results
                     .iter()
-                    .map(|result| format!(" {}:{}", &*result.group_id, error(result.error_code)))
+                    .map(|result| format!(" {}:{}", *result.group_id, error(result.error_code)))
                     .collect();
                 format!("delete-groups{}", results.concat())
             }

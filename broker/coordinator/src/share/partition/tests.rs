@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 

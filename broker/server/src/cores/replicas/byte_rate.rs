@@ -25,7 +25,7 @@ impl ByteRate {
         let now = nanoseconds(now);
         let earliest = now.saturating_sub(nanoseconds(BURST));
         let after = |free_at: u64| Some(free_at.max(earliest).saturating_add(cost));
-        let (Ok(free_at) | Err(free_at)) = self.free_at.fetch_update(Ordering::Relaxed, Ordering::Relaxed, after);
+        let (Ok(free_at) | Err(free_at)) = self.free_at.try_update(Ordering::Relaxed, Ordering::Relaxed, after);
         Duration::from_nanos(free_at.saturating_sub(now))
     }
 }

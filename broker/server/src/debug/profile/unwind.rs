@@ -88,7 +88,7 @@ fn find_rule(objects: &Objects, address: u64) -> Option<Rule> {
         .ok()?;
     let CfaRule::RegisterAndOffset { register: base, offset } = *row.cfa() else { return None };
     let saved = |register| match row.register(register) {
-        RegisterRule::Offset(offset) => Some(offset),
+        Some(RegisterRule::Offset(offset)) => Some(offset),
         _ => None,
     };
     Some(Rule { base, offset, return_address: saved(RETURN_ADDRESS), frame_pointer: saved(FRAME_POINTER) })

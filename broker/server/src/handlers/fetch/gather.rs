@@ -151,7 +151,7 @@ impl Gathering<'_> {
                     let at = by_owner.partition_point(|(core, _)| *core < owner);
                     match by_owner.get_mut(at) {
                         Some((core, items)) if *core == owner => items.push(item),
-                        _ => by_owner.insert(at, (owner, Few::from_buf([item]))),
+                        _ => by_owner.insert(at, (owner, Few::inline([item]))),
                     }
                 }
                 // Kafka resolves an id only when the request arrives.
@@ -176,7 +176,7 @@ impl Gathering<'_> {
         let mut asked = by_owner.into_iter().map(|(owner, items)| self.ask(owner, items, spare));
         let Some(first) = asked.next() else { return 0 };
         let replies = if asked.len() == 0 {
-            Few::from_buf([first.await])
+            Few::inline([first.await])
         } else {
             join_all([first].into_iter().chain(asked)).await.into()
         };

@@ -97,7 +97,7 @@ impl Plan {
                     let owner = context.core.owner(info.group);
                     match items_of(&mut self.items, owner) {
                         Some(items) => items.push(item),
-                        None => self.items.push((owner, Few::from_buf([item]))),
+                        None => self.items.push((owner, Few::inline([item]))),
                     }
                 }
                 (Ok(_), None) => result.error_code = ErrorCode::InvalidRecord.code(),

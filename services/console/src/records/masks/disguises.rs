@@ -69,5 +69,6 @@ fn from_base64(word: &str) -> Option<Vec<u8>> {
 }
 
 fn from_hex(word: &str) -> Option<Vec<u8>> {
-    word.as_bytes().chunks_exact(2).map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect()
+    let (pairs, _) = word.as_bytes().as_chunks::<2>();
+    pairs.iter().map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect()
 }

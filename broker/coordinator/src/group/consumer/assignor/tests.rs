@@ -3,7 +3,7 @@
 #![expect(clippy::indexing_slicing, reason = "tests")]
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 
