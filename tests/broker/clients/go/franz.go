@@ -235,18 +235,18 @@ func (f *franzSuite) deleteRecords() error {
 }
 
 func (f *franzSuite) configs() error {
-	topic, err := f.topic("configs", 1, map[string]*string{"retention.ms": kadm.StringPtr("60000")})
+	topic, err := f.topic("configs", 1, map[string]*string{"retention.ms": new("60000")})
 	if err != nil {
 		return err
 	}
 	ctx, cancel := deadline()
 	defer cancel()
-	altered, err := f.admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "segment.bytes", Value: kadm.StringPtr("2097152")}}, topic)
+	altered, err := f.admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "segment.bytes", Value: new("2097152")}}, topic)
 	if err != nil {
 		return err
 	}
 	// The old API replaces all that the topic has.
-	replaced, err := f.admin.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "segment.bytes", Value: kadm.StringPtr("4194304")}}, topic)
+	replaced, err := f.admin.AlterTopicConfigsState(ctx, []kadm.AlterConfig{{Name: "segment.bytes", Value: new("4194304")}}, topic)
 	if err := first(err, altered[0].Err, replaced[0].Err); err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func schemas(base *suite) {
 		s.check(name, body)
 	}
 	if os.Getenv("SCHEMAS_STEP") == "read" {
-		for _, label := range strings.Fields(os.Getenv("SCHEMAS_TOPICS")) {
+		for label := range strings.FieldsSeq(os.Getenv("SCHEMAS_TOPICS")) {
 			check("read-"+label, func() error { return s.read(label) })
 		}
 		check("one-id-for-all-libraries", s.sharedID)
@@ -98,7 +98,7 @@ func (s *schemaSuite) order(format schemaFormat, file string) sr.Schema {
 }
 
 func (s *schemaSuite) create(label string) string {
-	on := kadm.StringPtr("true")
+	on := new("true")
 	settings := map[string]*string{"confluent.value.schema.validation": on, "thalweg.value.payload.validation": on}
 	return must(kadm.NewClient(s.kafka).CreateTopic(s.ctx, 1, 1, settings, s.name(label))).Topic
 }
