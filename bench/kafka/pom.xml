@@ -8,7 +8,8 @@
   <packaging>pom</packaging>
   <properties>
     <kafka.version>4.4.0</kafka.version>
-    <log4j.version>2.25.4</log4j.version>
+    <!-- Log4j's parts must have one version, and Kafka brings the others. -->
+    <log4j.version>2.25.5</log4j.version>
   </properties>
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${kafka.version}</version></dependency>

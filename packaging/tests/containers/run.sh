@@ -40,7 +40,7 @@ prepare() {
   "$packaging/compat/pack.sh" "$architecture" "$COMPAT_LAYER"
   go build -C "$here/go" -buildvcs=false -o "$work/go-module"
   mvn -B -q -f "$here/java/pom.xml" -DoutputDirectory="$work/jars" -DmarkersDirectory="$work/markers" \
-    org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+    org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
 }
 
 # The containers' control groups are named after the work folder. Their last processes may take a moment to end.

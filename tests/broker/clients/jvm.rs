@@ -33,6 +33,8 @@ impl Jars {
 pub fn short_lived() -> Command {
     let mut java = Command::new("java");
     java.args(["-Xmx512M", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
+    // Kafka's codecs load native code and use Unsafe. Java's warnings about that would be part of the output.
+    java.args(["--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow"]);
     java
 }
 

@@ -14,7 +14,7 @@ jars=$THALWEG_CACHE/kafka/$version
 if [ -z "${IN_NAMESPACES:-}" ]; then
   if [ ! -d "$jars" ]; then
     mvn -B -q -f $here/pom.xml -Dkafka.version="$version" -DoutputDirectory="$jars.part" -DincludeScope=runtime \
-      org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+      org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
     mv "$jars.part" "$jars"
   fi
   # In namespaces of their own, all ports are free, and no process outlives the tests.

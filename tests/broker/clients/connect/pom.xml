@@ -1,16 +1,15 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- Connect's worker, as published. ${kafka.version} is the release that protocol/kafka/version.txt names, ${thalweg.build} is where everything is
-     built: below the cargo target directory, never here. The file connectors are a plug-in of 4.3, the newest that Maven Central has; they need a class
-     that the clients of 4.4 have elsewhere. -->
+     built: below the cargo target directory, never here. The file connectors are its plug-in. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>thalweg</groupId>
   <artifactId>connect-suite</artifactId>
   <version>1</version>
   <properties>
-    <connectors.version>4.3.1</connectors.version>
-    <log4j.version>2.25.4</log4j.version>
-    <maven.compiler.release>17</maven.compiler.release>
+    <!-- Log4j's parts must have one version, and Kafka brings the others. -->
+    <log4j.version>2.25.5</log4j.version>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <thalweg.build>${project.basedir}/target</thalweg.build>
   </properties>
@@ -22,16 +21,28 @@
     <directory>${thalweg.build}</directory>
     <plugins>
       <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules><requireMavenVersion><version>3.10</version></requireMavenVersion></rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.0</version>
+        <version>3.16.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <id>worker</id>
@@ -48,8 +59,7 @@
             <goals><goal>copy</goal></goals>
             <configuration>
               <artifactItems>
-                <artifactItem><groupId>org.apache.kafka</groupId><artifactId>connect-file</artifactId><version>${connectors.version}</version></artifactItem>
-                <artifactItem><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${connectors.version}</version></artifactItem>
+                <artifactItem><groupId>org.apache.kafka</groupId><artifactId>connect-file</artifactId><version>${kafka.version}</version></artifactItem>
               </artifactItems>
               <outputDirectory>${thalweg.build}/plugins/file</outputDirectory>
             </configuration>

@@ -8,8 +8,9 @@
   <artifactId>java-client-suite</artifactId>
   <version>1</version>
   <properties>
-    <log4j.version>2.25.4</log4j.version>
-    <maven.compiler.release>17</maven.compiler.release>
+    <!-- Log4j's parts must have one version, and Kafka brings the others. -->
+    <log4j.version>2.25.5</log4j.version>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <thalweg.build>${project.basedir}/target</thalweg.build>
   </properties>
@@ -29,16 +30,28 @@
     <directory>${thalweg.build}</directory>
     <plugins>
       <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules><requireMavenVersion><version>3.10</version></requireMavenVersion></rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.0</version>
+        <version>3.16.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <phase>process-classes</phase>

@@ -33,6 +33,8 @@ class_of() {
 
 # The quick compiler and the small collector: these are short lives.
 java_options=(-Xmx512M -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xlog:cds=off -Xlog:cds+dynamic=off)
+# Kafka's codecs load native code and use Unsafe. Java's warnings about that would be part of a tool's output.
+java_options+=(--enable-native-access=ALL-UNNAMED --sun-misc-unsafe-memory-access=allow)
 java_options+=("-Dlog4j2.configurationFile=file:$KAFKA_LIBS/../classes/log4j2.properties")
 
 # What a first tool loaded, as the virtual machine had it in memory: every later one starts in half the time. The first asks where
