@@ -5,7 +5,7 @@
 #   ansible/tests/run.sh --prepare                   only fills the cache
 #
 # --short ends after the first installation.
-# Needs root and Debian's and PyPI's packages; installs what is missing. Downloads stay in the cache (.ci/cache.sh). The hosts live
+# Needs root, Debian and Python 3.15; installs the packages that are missing. Downloads stay in the cache (.ci/cache.sh). The hosts live
 # in namespaces of their own, so that nothing of them is seen outside, and all of it goes when this ends, however it ends.
 set -euo pipefail
 
@@ -38,9 +38,6 @@ want ssh openssh-client
 want ip iproute2
 want strip binutils
 want dpkg-scanpackages dpkg-dev
-# Debian's own is built with a profile, and runs Ansible a sixth faster than one built from source.
-python=/usr/bin/python3
-"$python" -c 'import venv, ensurepip' 2> /dev/null || packages+=(python3-venv)
 if [ "${#packages[@]}" -gt 0 ]; then
   echo "installing ${packages[*]}"
   export DEBIAN_FRONTEND=noninteractive
@@ -50,7 +47,7 @@ fi
 if ! cmp --silent "$here/requirements.txt" "$kept/venv/requirements.txt"; then
   echo "installing Ansible"
   rm -rf "$kept/venv"
-  "$python" -m venv "$kept/venv"
+  python3.15 -m venv "$kept/venv"
   "$kept/venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$here/requirements.txt"
   cp "$here/requirements.txt" "$kept/venv/"
 fi

@@ -16,13 +16,14 @@ KEPT = os.environ.get("COMPILED_MODULES", "/var/tmp/compiled-modules")
 compile_source = zipimport._compile_source
 
 
-def compile_once(path: str, source: bytes) -> CodeType:
+# The hosts run this on Python 3.9 and later. Only from 3.15 on does the importer pass the module's name.
+def compile_once(path: str, source: bytes, *module: str) -> CodeType:
     name = os.path.join(f"{KEPT}-{os.getuid()}", sha256(source).hexdigest())
     try:
         with open(name, "rb") as file:
             return marshal.loads(file.read())
     except OSError:
-        code = compile_source(path, source)
+        code = compile_source(path, source, *module)
     os.makedirs(os.path.dirname(name), mode=0o700, exist_ok=True)
     with tempfile.NamedTemporaryFile(dir=os.path.dirname(name), delete=False) as file:
         file.write(marshal.dumps(code))
