@@ -7,13 +7,13 @@ mkdir -p "$THALWEG_CACHE"
 THALWEG_CACHE=$(realpath "$THALWEG_CACHE")
 export THALWEG_CACHE
 
-# keep_venv DIR: makes a virtual environment with ./requirements.txt, unless DIR already has those packages.
+# keep_venv DIR: makes a virtual environment of Python 3.15 with ./requirements.txt, unless DIR already is one.
 keep_venv() {
-  ! cmp --silent requirements.txt "$1/requirements.txt" || return 0
+  if [ -x "$1/bin/python3.15" ] && cmp --silent requirements.txt "$1/requirements.txt"; then return 0; fi
   rm -rf "$1"
   # DIR may be on the PATH.
   hash -r
-  python3 -m venv "$1"
+  python3.15 -m venv "$1"
   "$1/bin/pip" install --quiet --no-compile --requirement requirements.txt
   cp requirements.txt "$1/"
 }

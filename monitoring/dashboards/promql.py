@@ -9,7 +9,7 @@ class Scope:
 
     matchers: str
 
-    def where(self, matchers: str) -> "Scope":
+    def where(self, matchers: str) -> Scope:
         return Scope(f"{self.matchers}, {matchers}")
 
     def series(self, name: str) -> str:

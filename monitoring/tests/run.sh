@@ -4,7 +4,7 @@
 #   monitoring/tests/run.sh FOLDER [SCENARIO…]    FOLDER has thalwegd and thalweg; the default is all scenarios
 #   monitoring/tests/run.sh FOLDER --pictures     redraws monitoring/pictures instead
 #
-# Needs root and Debian. Prometheus and the Python packages are kept in the cache (.ci/cache.sh).
+# Needs root, Debian and Python 3.15. Prometheus and the Python packages are kept in the cache (.ci/cache.sh).
 set -euo pipefail
 
 die() { echo "$*" >&2; exit 1; }
@@ -39,7 +39,6 @@ want ip iproute2
 want nft nftables
 want mkfs.ext4 e2fsprogs
 want openssl openssl
-python3 -c 'import venv, ensurepip' 2> /dev/null || packages+=(python3-venv)
 [ "${#packages[@]}" -eq 0 ] || apt_get install -y --no-install-recommends "${packages[@]}"
 
 # Two runs at the same time do not fetch the same things.

@@ -7,14 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from threading import Event
-from typing import TypeVar
 
 MONITORING = Path(__file__).parent.parent
 # A private memory file system, mounted by run.sh.
 WORK = Path("/run")
 PATIENCE_SECONDS = 90
-
-T = TypeVar("T")
 
 
 def run(*command: str | Path, stdin: str = "") -> str:
@@ -28,13 +25,13 @@ def spawn(name: str, *command: str | Path) -> subprocess.Popen[bytes]:
         return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
 
-def eventually(check: Callable[[], T]) -> T:
+def eventually[T](check: Callable[[], T]) -> T:
     """Repeats a check until it passes. After the deadline, its failure is raised."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     while time.monotonic() < deadline:
         try:
             return check()
-        except (AssertionError, OSError):
+        except AssertionError, OSError:
             time.sleep(0.5)
     return check()
 

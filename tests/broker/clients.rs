@@ -29,7 +29,9 @@ use std::time::{Duration, SystemTime};
 use thalweg_testkit::{Broker, Need, Options, have};
 
 use crate::suite::Expected;
-use crate::toolchain::{GO, JAVA, KCAT, MAVEN, NODE, NPM, PROTOC, PROTOC_IMPORTS, PYTHON, install, maven, source_dir};
+use crate::toolchain::{
+    GO, JAVA, KCAT, MAVEN, NODE, NPM, PROTOC, PROTOC_IMPORTS, PYTHON, PYTHON_PROGRAM, install, maven, source_dir,
+};
 
 /// Many times what the longest takes by itself: others use the machine, too.
 const TIMEOUT: Duration = Duration::from_secs(900);
@@ -347,7 +349,7 @@ fn sarama() {
 /// A program of the Python suites, in the environment that their clients are installed in.
 fn python_program(program: &str) -> Command {
     let dir = install("python", &[PYTHON], &["requirements.txt"], |dir| {
-        let mut venv = Command::new("python3");
+        let mut venv = Command::new(PYTHON_PROGRAM);
         venv.args(["-m", "venv"]).arg(dir.join("venv"));
         let mut pip = Command::new(dir.join("venv/bin/pip"));
         pip.args(["install", "--quiet", "--only-binary=:all:", "--requirement"]);

@@ -9,11 +9,14 @@ use std::time::Duration;
 
 use thalweg_testkit::{Need, cache_dir, say, target_dir};
 
-pub const JAVA: Need = Need::tool(&["javac", "-version"], "openjdk-17-jdk-headless");
+/// An older compiler refuses the release.
+pub const JAVA: Need = Need::tool(&["javac", "--release", "25", "-version"], "openjdk-25-jdk-headless");
 pub const MAVEN: Need = Need::tool(&["mvn", "-version"], "maven");
 pub const GO: Need = Need::tool(&["go", "version"], "golang");
-/// Debian has `ensurepip`, which `venv` needs, in a package of its own.
-pub const PYTHON: Need = Need::tool(&["python3", "-c", "import ensurepip, sys; print(sys.version)"], "python3-venv");
+/// The release in `python/.python-version`. Debian has `ensurepip`, which `venv` needs, in a package of its own.
+pub const PYTHON: Need =
+    Need::tool(&[PYTHON_PROGRAM, "-c", "import ensurepip, sys; print(sys.version)"], "python3.14-venv");
+pub const PYTHON_PROGRAM: &str = "python3.14";
 pub const NODE: Need = Need::tool(&["node", "--version"], "nodejs");
 pub const NPM: Need = Need::tool(&["npm", "--version"], "npm");
 pub const PROTOC: Need = Need::tool(&["protoc", "--version"], "protobuf-compiler");
