@@ -13,12 +13,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - uses: azure/setup-helm@v4
       - run: packaging/release.sh "$GITHUB_REF_NAME" target/files chart
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: chart
           path: target/files
@@ -33,21 +33,21 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 300
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The training uses io_uring, and Buildah mounts.
       options: --privileged --init
     env:
       PART: ${{ matrix.part }}
       THALWEG_PGO: "on"
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - name: Trust the checkout, which the runner's user owns
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: apt-get update && apt-get install --yes --no-install-recommends buildah musl-tools rpm
       - run: packaging/release.sh "$GITHUB_REF_NAME" target/files "$PART"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.part }}-${{ matrix.runner }}
           path: target/files
@@ -60,10 +60,10 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           path: target/files
           merge-multiple: true

@@ -1,5 +1,5 @@
 // For LD_PRELOAD: shifts one process's wall clock by the seconds in the file SHIFTED_CLOCK_FILE, a native int64.
-// The machine's clock and the monotonic clocks stay as they are.
+// The machine's clock and the monotonic clocks stay as they are. It is C23, the default of GCC 16.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -12,13 +12,13 @@
 static int (*true_clock)(clockid_t, struct timespec *);
 static const volatile int64_t *seconds_ahead;
 
-__attribute__((constructor)) static void load(void) {
+[[gnu::constructor]] static void load() {
     true_clock = dlsym(RTLD_NEXT, "clock_gettime");
 
     FILE *file = fopen(getenv("SHIFTED_CLOCK_FILE"), "r");
     if (!file) abort();
 
-    seconds_ahead = mmap(NULL, sizeof(int64_t), PROT_READ, MAP_SHARED, fileno(file), 0);
+    seconds_ahead = mmap(nullptr, sizeof(int64_t), PROT_READ, MAP_SHARED, fileno(file), 0);
     if (seconds_ahead == MAP_FAILED) abort();
     fclose(file);
 }
