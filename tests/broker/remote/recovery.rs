@@ -142,6 +142,33 @@ fn a_replica_that_begins_between_a_record_and_its_uploaded_abort_gets_the_transa
 }
 
 #[test]
+fn a_rebuilt_transaction_index_has_the_aborts_of_records_that_only_the_store_has() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    create_on(&site, "archive", "3", &format!("{PLAIN} -c internal.segment.bytes=20000"));
+
+    let producer = site.transactional("unfinished");
+    transact(&producer, &["archive"], "committed", Some(true)).unwrap();
+    transact(&producer, &["archive"], "aborted", None).unwrap();
+    site.run("backup create nightly");
+    restart_empty(cluster.node(3));
+    recover_archive(&site);
+
+    // These records seal the segment with the recovery's abort marker, which nothing uploads.
+    becomes(4, || lookup(&site, "archive", LATEST).0);
+    fill(&site, "archive", 0..60);
+    cluster.node(3).stop();
+
+    let files = fs::read_dir(cluster.node(3).data_dir().join("archive-0")).unwrap().map(|file| file.unwrap().path());
+    let indexes: Vec<_> = files.filter(|file| file.extension().is_some_and(|suffix| suffix == "txnindex")).collect();
+    assert_eq!(indexes.len(), 1);
+    fs::remove_file(&indexes[0]).unwrap();
+
+    cluster.node(3).restart();
+    assert_eq!(site.read("archive", 0), [vec!["committed".to_owned()], values(0..60)].concat());
+}
+
+#[test]
 fn a_recovery_decides_each_unfinished_transaction_whole() {
     let store = scratch_dir();
     let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));

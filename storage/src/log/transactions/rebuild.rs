@@ -1,10 +1,11 @@
 //! Derives a segment's transaction index from the batches, to verify or replace its file.
 //!
 //! A transaction may start in an earlier segment. The scan therefore starts ever earlier, until its result matches the
-//! index's checksum or it has covered the whole log.
+//! index's checksum or it has covered the whole log. That includes the records that only the remote store has.
 
 use bytes::Bytes;
-use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::records::{RecordError, batches};
+use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::aborted::{ENTRY_LEN, TransactionIndex};
 use super::{AbortedTransaction, Part, Transactions};
@@ -12,6 +13,8 @@ use crate::error::StorageError;
 use crate::io::yield_now;
 use crate::log::index::rebuild::replace_indexes;
 use crate::log::read::piece::{Scan, SegmentView};
+use crate::log::remote::find_remote_segment;
+use crate::log::remote::read::{RemoteError, block};
 use crate::log::{FileKind, LogRef, Segment};
 
 const SCAN_CHUNK_BYTES: usize = 256 << 10;
@@ -70,7 +73,7 @@ async fn try_rebuild(log: &LogRef, base: KafkaOffset, locking: Locking) -> Resul
     };
     let start = views.first().map_or(base, |first| first.base_offset);
     let claimed: Vec<_> = stored.iter().flat_map(|bytes| entries_of(base, bytes)).collect();
-    let (mut derived, is_as_expected) = loop {
+    let (mut derived, mut is_as_expected) = loop {
         let (skipped, mut open) = (earlier.len().saturating_sub(depth), Vec::new());
         if skipped == 0 {
             // Only the file knows the transactions that started in deleted segments.
@@ -91,6 +94,19 @@ async fn try_rebuild(log: &LogRef, base: KafkaOffset, locking: Locking) -> Resul
         }
         depth = 2 * depth + 1;
     };
+
+    if !is_as_expected && stored.is_none() && log.borrow().log_start_offset() < start {
+        // As damage, the store's trouble concerns only this log, and the rebuild is tried again.
+        let open = open_in_store(log, start).await.map_err(|error| match error {
+            StorageError::Remote(error) => {
+                own.damaged(0, format!("the rebuild of its transaction index needs the remote store: {error}"))
+            }
+            error => error,
+        })?;
+        derived = Derived::scan(open, earlier.iter(), own).await?;
+        is_as_expected = expected == Some(crc32c::crc32c(&derived.entries));
+    }
+
     let gate = log.borrow().writing.clone();
     let _guard = if locking == Locking::TakeGate { Some(gate.pass().await) } else { None };
     own.check()?;
@@ -103,6 +119,35 @@ async fn try_rebuild(log: &LogRef, base: KafkaOffset, locking: Locking) -> Resul
         Err(error) if error.is_disk_full() && locking == Locking::TakeGate => Ok(entries),
         put => put.map(|()| entries),
     }
+}
+
+/// The transactions that are open at `end`, where the local segments begin. Some that commit later may be missing.
+async fn open_in_store(log: &LogRef, end: KafkaOffset) -> Result<Transactions, StorageError> {
+    let mut transactions = Transactions::default();
+    let last = find_remote_segment(log, end.plus(-1)).await?;
+    let Some(last) = last.and_then(|last| last.within(KafkaOffset::ZERO, end)) else { return Ok(transactions) };
+
+    let mut next = last.stable_offset.max(log.borrow().log_start_offset());
+    while next < end
+        && let Some(listed) = find_remote_segment(log, next).await?
+        && let Some(segment) = listed.within(KafkaOffset::ZERO, end)
+    {
+        let Some((bytes, block_end)) = block(log, segment, next, TimestampMs::NONE, false).await? else {
+            next = segment.next_offset;
+            continue;
+        };
+
+        let unreadable =
+            |error: RecordError| RemoteError::Unreadable(format!("the object {}: {error}", segment.object));
+        for batch in batches(&bytes) {
+            let batch = batch.map_err(unreadable)?;
+            if let Some(part) = Part::parse(&batch.header, &bytes.slice_ref(batch.bytes)).map_err(unreadable)? {
+                transactions.apply(part, batch.header.base_offset);
+            }
+        }
+        next = block_end;
+    }
+    Ok(transactions)
 }
 
 fn entries_of(base: KafkaOffset, bytes: &[u8]) -> Vec<AbortedTransaction> {
