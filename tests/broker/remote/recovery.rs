@@ -198,6 +198,27 @@ fn a_recovery_decides_each_unfinished_transaction_whole() {
 }
 
 #[test]
+fn a_recovery_from_a_head_writes_the_marker_of_an_earlier_commit() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    create_on(&site, "archive", "3", "-c internal.segment.bytes=20000");
+
+    // These records are dated 1970, so the marker rolls a segment. The active one is not uploaded.
+    let bank = site.transactional("bank");
+    transact(&bank, &["archive"], "debit", None).unwrap();
+    fill(&site, "archive", 0..30);
+    bank.commit_transaction(PATIENCE).unwrap();
+    becomes(32, || lookup(&site, "archive", LATEST).0);
+    site.run("topic alter archive --set remote.storage.enable=true");
+    assert_eq!(await_stored(&site, "archive", 31), 31, "the store has all records and no marker");
+
+    restart_empty(cluster.node(3));
+    recover_archive(&site);
+    becomes(32, || lookup(&site, "archive", LATEST).0);
+    assert_eq!(site.read("archive", 0), [vec!["debit".to_owned()], values(0..30)].concat());
+}
+
+#[test]
 fn a_recovery_aborts_an_open_transaction_whose_first_record_is_trimmed() {
     let store = scratch_dir();
     let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));

@@ -76,8 +76,8 @@ fn agree(one: &LogState, other: &LogState) -> bool {
     one.epoch_before(end).zip(other.epoch_before(end)).is_none_or(|(own, others)| own == others)
 }
 
-/// Stricter than [`agree`], because a deletion follows from it.
-fn shares_history(one: &LogState, other: &LogState) -> bool {
+/// Stricter than [`agree`]: both must have the same last epoch before the lower end.
+pub(super) fn shares_history(one: &LogState, other: &LogState) -> bool {
     let end = one.end.min(other.end);
     one.epoch_before(end).is_some() && one.epoch_before(end) == other.epoch_before(end)
 }

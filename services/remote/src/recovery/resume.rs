@@ -110,7 +110,10 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
         Decision::Trim(start) => Some(Order::Relist(Box::new(LogState { start, end: start, ..LogState::default() }))),
         Decision::Restart(stored) => {
             check_replacements(shared, &kept, &stored).await?;
-            let unfinished = transactions::unfinished(shared, &stored, config.cleanup_policy.compact).await?;
+            let cut = search.cut_with_transactions(topic, *index);
+            let needs_every_marker =
+                config.cleanup_policy.compact || transactions::needs_every_marker(&shared.site.image(), topic);
+            let unfinished = transactions::unfinished(shared, &stored, cut, needs_every_marker).await?;
             Some(Order::Restart { stored: Box::new(stored), unfinished })
         }
     };

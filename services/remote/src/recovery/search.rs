@@ -39,6 +39,8 @@ pub(super) struct Search {
 struct InCut {
     state: LogState,
     has_rival: bool,
+    /// It ends with its remote segments, and does not name the committed transactions that are open there.
+    is_partial: bool,
 }
 
 impl Search {
@@ -54,6 +56,12 @@ impl Search {
     /// Whether the store's records of the partition may be those of another copy of the cluster.
     pub(super) fn is_disputed(&self, topic: &Topic, index: PartitionIndex) -> bool {
         self.has_rival || self.in_cuts.get(&PartitionId { topic: topic.id, index }).is_some_and(|cut| cut.has_rival)
+    }
+
+    /// The partition in its cut, if that names every transaction that is open at its end.
+    pub(super) fn cut_with_transactions(&self, topic: &Topic, index: PartitionIndex) -> Option<&LogState> {
+        let cut = self.in_cuts.get(&PartitionId { topic: topic.id, index })?;
+        (!cut.is_partial).then_some(&cut.state)
     }
 
     /// The current heads by falling term, and then the cut.
@@ -110,7 +118,8 @@ async fn find_in_cuts<S: Site>(
             if saved.end == 0 && (saved.stale.is_some() || is_left_out) {
                 wanted.push((topic, index));
             } else {
-                let in_cut = InCut { state: state_of(saved), has_rival: cut.has_rival };
+                let is_partial = cut.topics.iter().any(|saved| saved.is_partial && saved.name == *topic.name);
+                let in_cut = InCut { state: state_of(saved), has_rival: cut.has_rival, is_partial };
                 found.insert(PartitionId { topic: topic.id, index }, in_cut);
             }
         }

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use thalweg_messages::link::Stage;
+use thalweg_model::internal_topics::TRANSACTIONS_TOPIC;
+use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::records::{BatchHeader, Marker, batches};
 use thalweg_protocol::{KafkaOffset, ProducerId};
-use thalweg_raft_types::RaftIndex;
 use thalweg_raft_types::remote::Extent;
 use thalweg_replica::orders::recovery::{LogState, Unfinished};
 
+use super::decide::shares_history;
 use super::stored_segment;
 use crate::limits::BLOCKS_PER_REQUEST_MIN;
 use crate::node::Shared;
@@ -17,21 +20,37 @@ use crate::{Error, Result, Site};
 /// The first batch that a scan has seen of each transaction without a marker.
 type FirstBatches = BTreeMap<ProducerId, BatchHeader>;
 
+/// Whether a recovery must find every committed transaction without a marker. Compaction and links would take it for
+/// an open one. A mirror gets its markers from its source.
+pub(super) fn needs_every_marker(image: &ClusterImage, topic: &Topic) -> bool {
+    match &topic.mirror {
+        Some(mirror) => mirror.stage == Stage::Promoted,
+        None => image.topic(TRANSACTIONS_TOPIC).is_some(),
+    }
+}
+
+/// `cut` must name all transactions that are open at its end.
 pub(super) async fn unfinished<S: Site>(
     shared: &Shared<S>,
     stored: &LogState,
-    is_compacted: bool,
+    cut: Option<&LogState>,
+    needs_every_marker: bool,
 ) -> Result<Vec<Unfinished>> {
     let stable = stable_offset(stored).max(stored.start);
     let mut found = FirstBatches::new();
 
-    // These transactions have committed. Their markers are not worth a recovery that waits for a lost object.
-    match scan(shared, stored, scan_start(stored, is_compacted)..stable, &mut found).await {
-        Err(error) if error.is_fault() => {
-            tracing::warn!(%error, "committed transactions of a recovered partition may stay without markers");
-            found.clear();
+    let mut next = scan_start(stored, cut, needs_every_marker);
+    while next < stable {
+        let end = piece_end(shared, stored, next).await.min(stable);
+        match scan(shared, stored, next..end, &mut found).await {
+            // No open transaction has records there, so the object is not worth a recovery that waits for it.
+            Err(error) if error.is_fault() => {
+                tracing::warn!(%error, "a recovery takes the missing markers of earlier transactions to be in this object");
+                found.retain(|_, first| is_named_open(stored, first));
+            }
+            outcome => outcome?,
         }
-        outcome => outcome?,
+        next = end;
     }
     scan(shared, stored, stable..stored.end, &mut found).await?;
 
@@ -45,15 +64,29 @@ fn stable_offset(stored: &LogState) -> KafkaOffset {
     stored.list.last().map_or(stored.end, Extent::stable_offset)
 }
 
-fn scan_start(stored: &LogState, is_compacted: bool) -> KafkaOffset {
-    // Compaction needs every marker, and a head does not name the committed transactions.
-    let is_head = stored.list_index > RaftIndex::ZERO;
-    if is_compacted && is_head {
-        return stored.start;
-    }
+/// A head does not name the committed transactions, so the scan begins at a cut of the same records, or at the start.
+fn scan_start(stored: &LogState, cut: Option<&LogState>, needs_every_marker: bool) -> KafkaOffset {
+    let first_open = |log: &LogState| log.open.iter().map(|(_, first)| *first).fold(log.end, KafkaOffset::min);
+    let earlier_cut = cut.filter(|cut| cut.end <= stored.end && shares_history(cut, stored));
 
-    let firsts = stored.open.iter().map(|(_, first)| *first);
-    firsts.fold(stable_offset(stored), KafkaOffset::min).max(stored.start)
+    let mut start = first_open(stored).min(stable_offset(stored));
+    if needs_every_marker {
+        start = start.min(earlier_cut.map_or(stored.start, first_open));
+    }
+    start.max(stored.start)
+}
+
+/// The end of the segment that holds `offset`, or of its extent if a page cannot be read.
+async fn piece_end<S: Site>(shared: &Shared<S>, stored: &LogState, offset: KafkaOffset) -> KafkaOffset {
+    match stored_segment(shared, stored, offset).await {
+        Ok(segment) => segment.next_offset,
+        Err(_) => stored.list.after(offset).next().map_or(stored.end, Extent::next_offset),
+    }
+}
+
+/// Whether the store says that this batch's transaction has no marker in it.
+fn is_named_open(stored: &LogState, batch: &BatchHeader) -> bool {
+    stored.open.iter().any(|(producer, first)| *producer == batch.producer_id && *first <= batch.base_offset)
 }
 
 /// A commit needs proof. `seen` is the offset at which the scan has met the transaction.
@@ -141,10 +174,20 @@ mod tests {
     }
 
     #[test]
-    fn the_scan_reaches_every_transaction_of_a_cut_or_a_table() {
-        assert_eq!(scan_start(&stored(0, &[5, 12]), true), KafkaOffset(5));
-        assert_eq!(scan_start(&stored(0, &[0]), false), KafkaOffset(2));
-        assert_eq!(scan_start(&stored(7, &[12]), false), KafkaOffset(10));
-        assert_eq!(scan_start(&stored(7, &[12]), true), KafkaOffset(2));
+    fn the_scan_reaches_every_transaction_of_a_cut() {
+        let cut = stored(0, &[5, 12]);
+        assert_eq!(scan_start(&cut, Some(&cut), true), KafkaOffset(5));
+        assert_eq!(scan_start(&stored(0, &[0]), None, false), KafkaOffset(2));
+    }
+
+    #[test]
+    fn the_scan_of_a_head_begins_at_an_earlier_cut_of_its_records_or_at_the_start() {
+        let later = stored(7, &[12]);
+        let with_open = LogState { open: vec![(ProducerId(1), KafkaOffset(4))], ..head(2..8, 1, 0) };
+        for (cut, start) in [(head(2..8, 1, 0), 8), (with_open, 4), (head(2..8, 9, 0), 2), (head(2..30, 1, 0), 2)] {
+            assert_eq!(scan_start(&later, Some(&cut), true), KafkaOffset(start), "{cut:?}");
+        }
+        assert_eq!(scan_start(&later, None, true), KafkaOffset(2));
+        assert_eq!(scan_start(&later, None, false), KafkaOffset(10));
     }
 }
