@@ -103,7 +103,9 @@ fn a_topic_that_ends_before_the_cut_keeps_an_abort_that_spans_its_end() {
     old.run("topic alter frozen --set remote.log.copy.disable=true");
     old.run("backup create nightly");
 
-    let (_node, site) = restore_backup(dir.path());
+    let (_node, site) = one_with(in_dir(dir.path()));
+    site.refuses("cluster restore --backup nightly", "without the marker");
+    site.run("cluster restore --backup nightly --accept split-transactions");
     assert_eq!(site.read("frozen", 0), ["committed"]);
 }
 

@@ -33,7 +33,7 @@ pub(crate) enum Split {
     Coordinator,
     #[error(
         "its partitions end with their last uploads, because of remote.log.copy.disable, so a later transaction may \
-         be restored in part"
+         be restored in part, and without the marker that mirrors and compaction need"
     )]
     NoUploads,
     #[error("its link takes no cuts, so each partition ends wherever its copy was")]
@@ -143,9 +143,9 @@ impl Point {
             if let Some(detail) = self.describe_first(topic.stale_partitions()) {
                 losses.push(Loss::new(LossKind::StalePartitions, &subject, detail));
             }
-            // A transaction within one partition has one marker.
+            // A transaction within one partition has one marker, which only a partial topic can lack after its commit.
             if let Some(split) = topic.may_split
-                && self.partitions().nth(1).is_some()
+                && (topic.is_partial || self.partitions().nth(1).is_some())
             {
                 losses.push(Loss::new(LossKind::SplitTransactions, subject, split.to_string()));
             }

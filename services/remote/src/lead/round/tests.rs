@@ -119,7 +119,7 @@ fn an_excluded_topic_never_makes_a_cut_partial() {
 }
 
 #[test]
-fn a_topic_without_uploads_may_split_only_beside_another_partition() {
+fn a_topic_without_uploads_may_split_even_in_one_partition() {
     let mut draft = draft(&[]);
     draft.topics.insert("a".to_owned(), Coverage::Uploaded);
     let mut point = cut(draft);
@@ -127,7 +127,7 @@ fn a_topic_without_uploads_may_split_only_beside_another_partition() {
     assert_eq!(kinds(&point), [LossKind::SplitTransactions]);
 
     point.topics.truncate(1);
-    assert_eq!(kinds(&point), []);
+    assert_eq!(kinds(&point), [LossKind::SplitTransactions]);
 }
 
 #[test]
