@@ -90,6 +90,43 @@ fn a_partition_without_any_replica_continues_from_the_store() {
     assert_eq!(site.read("archive", 0), values(0..140));
 }
 
+/// Leaves the sign of life of another copy of the cluster in the store, and claims the folder.
+fn claim_beside_copy(site: &Site, store: &Path) {
+    let mark = stored(store, "").into_iter().find(|file| file.ends_with("cluster")).unwrap();
+    let signs = mark.with_file_name("signs");
+    fs::create_dir_all(&signs).unwrap();
+    fs::write(signs.join("000000000000001-of-a-copy"), "node 1").unwrap();
+    site.says("remote claim", "has claimed");
+}
+
+#[test]
+fn a_recovery_takes_no_records_from_before_a_claim() {
+    let store = scratch_dir();
+    let (_cluster, site) = with_lost_archive(store.path());
+    claim_beside_copy(&site, store.path());
+
+    site.refuses(&format!("{RECOVER} --execute"), "waits for the remote store");
+    site.says("remote status", "may be those of another copy of this cluster");
+}
+
+#[test]
+fn a_recovery_takes_the_head_that_a_leader_has_written_after_a_claim() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    create_on(&site, "archive", "3", TIERED);
+    fill(&site, "archive", 0..100);
+    await_local_start(&site, "archive", 60);
+    await_stored(&site, "archive", 78);
+
+    claim_beside_copy(&site, store.path());
+    let has_claim = |head: &PathBuf| head.file_name().unwrap().to_string_lossy().split('-').count() == 4;
+    becomes(true, || stored(store.path(), "heads").iter().any(has_claim));
+
+    restart_empty(cluster.node(3));
+    recover_archive(&site);
+    assert_eq!(site.read("archive", 0)[..78], values(0..78));
+}
+
 #[test]
 fn a_replica_that_is_added_after_a_recovery_hides_the_aborted_records() {
     let store = scratch_dir();

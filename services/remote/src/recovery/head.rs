@@ -1,6 +1,7 @@
 //! A *head* has a tiered partition's list, as its leader of one term had it last (`docs/formats/remote.md`). Sans-IO.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel};
 use thalweg_protocol::{KafkaOffset, PartitionIndex, ProducerId, TimestampMs};
 use thalweg_raft_types::remote::{ObjectId, SegmentList, Span, put_epochs, take_epochs};
 use thalweg_raft_types::{RaftIndex, Term};
@@ -28,6 +29,8 @@ pub(super) struct PartitionId {
 pub(super) struct ListedHead {
     pub(super) partition: PartitionId,
     pub(super) term: Term,
+    /// The [`last_claim`] that its writer knew.
+    pub(super) claim: Option<u64>,
     modified: TimestampMs,
 }
 
@@ -35,12 +38,19 @@ pub(super) fn folder(owner: u64) -> String {
     format!("{}/heads", folder_name(owner))
 }
 
-pub(super) fn path(owner: u64, partition: PartitionId, term: Term) -> String {
-    format!("{}/{}", folder(owner), name(partition, term))
+/// The round of the cluster's last claim on its folder. Earlier heads and cuts may be those of another copy.
+pub(super) fn last_claim(image: &ClusterImage) -> Option<u64> {
+    // Release 0.4.0 does not find a head with a claim in its name.
+    if image.level >= ClusterLevel::SAFEGUARDS { image.remote.claimed_round } else { None }
 }
 
-fn name(partition: PartitionId, term: Term) -> String {
-    format!("{:032x}-{}-{}", partition.topic.as_u128(), partition.index.0, term.0)
+pub(super) fn path(owner: u64, partition: PartitionId, term: Term, claim: Option<u64>) -> String {
+    format!("{}/{}", folder(owner), name(partition, term, claim))
+}
+
+fn name(partition: PartitionId, term: Term, claim: Option<u64>) -> String {
+    let suffix = claim.map(|round| format!("-{round}")).unwrap_or_default();
+    format!("{:032x}-{}-{}{suffix}", partition.topic.as_u128(), partition.index.0, term.0)
 }
 
 impl ListedHead {
@@ -50,17 +60,19 @@ impl ListedHead {
         let topic = Uuid::from_u128(u128::from_str_radix(fields.next()?, 16).ok()?);
         let partition = PartitionId { topic, index: PartitionIndex(fields.next()?.parse().ok()?) };
         let term = Term(fields.next()?.parse().ok()?);
-        (name(partition, term) == file.name).then_some(Self { partition, term, modified: file.modified })
+        let claim = fields.next().and_then(|round| round.parse().ok());
+        (name(partition, term, claim) == file.name).then_some(Self { partition, term, claim, modified: file.modified })
     }
 
     pub(super) fn path(&self, owner: u64) -> String {
-        path(owner, self.partition, self.term)
+        path(owner, self.partition, self.term, self.claim)
     }
 
     /// The term alone does not tell, because a lost line of the metadata may have had higher ones. Nor does the date,
-    /// because a deposed leader's write may arrive late.
+    /// because a deposed leader's write may arrive late. A claim counts before the term, which another copy may have raised.
     pub(super) fn supersedes(&self, other: &Self) -> bool {
-        self.partition == other.partition && self.term > other.term && self.modified >= other.modified
+        let is_higher = (self.claim, self.term) > (other.claim, other.term);
+        self.partition == other.partition && is_higher && self.modified >= other.modified
     }
 }
 
@@ -183,5 +195,14 @@ mod tests {
         let others = [listed("0-6", 100), listed("0-6", 99), listed("0-4", 101), listed("1-6", 101)];
         assert_eq!(others.map(|other| other.unwrap().supersedes(&old)), [true, false, false, false]);
         assert_eq!(["0", "0-05", "0-5-copy"].map(|suffix| listed(suffix, 0)), [None; 3]);
+    }
+
+    #[test]
+    fn a_head_after_a_claim_supersedes_a_higher_term_from_before_it() {
+        let own = listed("0-5-70", 101).unwrap();
+        assert_eq!(own.claim, Some(70));
+        assert!(own.supersedes(&listed("0-9", 100).unwrap()));
+        assert!(own.supersedes(&listed("0-9-60", 100).unwrap()));
+        assert!(!listed("0-9", 102).unwrap().supersedes(&own));
     }
 }

@@ -52,6 +52,8 @@ struct Version {
     stage: Option<Stage>,
     /// Before a claim, a copy of the cluster may have overwritten or superseded the head.
     claimed_round: Option<u64>,
+    /// The claim in the head's name.
+    claim: Option<u64>,
 }
 
 pub(super) fn note_scan<S: Site>(shared: &Rc<Shared<S>>, led: &[Standing]) {
@@ -79,6 +81,7 @@ pub(crate) fn note_change<S: Site>(shared: &Rc<Shared<S>>, leader: &Standing) {
         remote_end: leader.remote_end,
         stage: image.topic_by_id(partition.topic).and_then(|topic| Some(topic.mirror.as_ref()?.stage)),
         claimed_round: image.remote.claimed_round,
+        claim: head::last_claim(&image),
     };
     let is_known = heads.wanted.borrow_mut().insert(leader.group, version) == Some(version);
     if is_known || !heads.pending.borrow_mut().insert(leader.group) {
@@ -137,7 +140,7 @@ async fn write<S: Site>(shared: &Shared<S>, group: GroupId, version: Version) ->
         return Ok(());
     }
     let pieces = head::seal(&leader, &shared.site.keys(), shared.new_object(version.owner));
-    shared.bucket.put(&head::path(version.owner, version.partition, version.term), pieces).await
+    shared.bucket.put(&head::path(version.owner, version.partition, version.term, version.claim), pieces).await
 }
 
 /// The heads of a folder, by partition.
@@ -164,10 +167,12 @@ pub(crate) async fn audit_heads<S: Site>(shared: &Shared<S>, led: &[Standing]) -
     }
 
     let listed = list(shared, shared.owner()?).await?;
+    let claim = head::last_claim(&shared.site.image());
     let mut wanted = shared.recoveries.heads.wanted.borrow_mut();
     for leader in led {
         let partition = PartitionId { topic: Uuid::from_bytes(leader.topic_id), index: leader.partition };
-        let is_listed = listed.get(&partition).is_some_and(|heads| heads.iter().any(|head| head.term == leader.term));
+        let is_current = |head: &ListedHead| head.term == leader.term && head.claim == claim;
+        let is_listed = listed.get(&partition).is_some_and(|heads| heads.iter().any(is_current));
         if !is_listed && !shared.recoveries.heads.pending.borrow().contains(&leader.group) {
             wanted.remove(&leader.group);
         }

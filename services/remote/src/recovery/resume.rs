@@ -18,8 +18,8 @@ use crate::node::Shared;
 use crate::{Error, Result, Site};
 
 const SUBJECT: &str = "recoveries";
-const DISPUTED: &str = "its records there may be those of another copy of this cluster; stop that copy and run \
-    `thalweg remote claim`, or choose a cut with `thalweg topic restore --at`";
+const DISPUTED: &str = "its records there may be those of another copy of this cluster, because they are not \
+    from after a `thalweg remote claim`; choose a cut with `thalweg topic restore --at`";
 
 /// A partition whose kept replica is on this node.
 struct Waiting {
@@ -99,8 +99,8 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
     let may_lack_first_files = kept.starts_with_copy && !config.cleanup_policy.compact;
     let needs_list = topic.origin.is_some() || config.remote_storage_enable || may_lack_first_files;
 
-    let decision = decide(&kept, &copies, needs_list);
-    if decision != Decision::Keep && search.is_disputed(topic, *index) {
+    let decision = decide(&kept, &copies.own, needs_list);
+    if decision != decide(&kept, &copies.all, needs_list) {
         return Err(Error::Invalid(DISPUTED.to_owned()));
     }
 

@@ -33,11 +33,21 @@ pub(super) struct Search {
     in_cuts: BTreeMap<PartitionId, InCut>,
     /// Another copy of the cluster has written to the folder, and nobody has claimed it since.
     has_rival: bool,
+    claim: Option<u64>,
+}
+
+/// The store's copies of a partition: the current heads by falling term, and then the cut.
+#[derive(Default)]
+pub(super) struct Copies {
+    pub(super) all: Vec<LogState>,
+    /// Those that no other copy of the cluster can have written.
+    pub(super) own: Vec<LogState>,
 }
 
 /// A partition in the newest cut or backup that has it.
 struct InCut {
     state: LogState,
+    round: u64,
     has_rival: bool,
     /// It ends with its remote segments, and does not name the committed transactions that are open there.
     is_partial: bool,
@@ -50,12 +60,8 @@ impl Search {
         shared.bucket.check_mark(owner).await?;
         let heads = heads::list(shared, owner).await?;
         let in_cuts = find_in_cuts(shared, owner, wanted).await?;
-        Ok(Self { owner, heads, in_cuts, has_rival: signs::is_disputed(shared, owner).await? })
-    }
-
-    /// Whether the store's records of the partition may be those of another copy of the cluster.
-    pub(super) fn is_disputed(&self, topic: &Topic, index: PartitionIndex) -> bool {
-        self.has_rival || self.in_cuts.get(&PartitionId { topic: topic.id, index }).is_some_and(|cut| cut.has_rival)
+        let has_rival = signs::is_disputed(shared, owner).await?;
+        Ok(Self { owner, heads, in_cuts, has_rival, claim: head::last_claim(&shared.site.image()) })
     }
 
     /// The partition in its cut, if that names every transaction that is open at its end.
@@ -64,17 +70,20 @@ impl Search {
         (!cut.is_partial).then_some(&cut.state)
     }
 
-    /// The current heads by falling term, and then the cut.
     pub(super) async fn copies<S: Site>(
         &self,
         shared: &Shared<S>,
         topic: &Topic,
         index: PartitionIndex,
-    ) -> Result<Vec<LogState>> {
-        let mut listed = self.heads.get(&PartitionId { topic: topic.id, index }).cloned().unwrap_or_default();
+    ) -> Result<Copies> {
+        let partition = PartitionId { topic: topic.id, index };
+        let cut = self.in_cuts.get(&partition);
+        let has_rival = self.has_rival || cut.is_some_and(|cut| cut.has_rival);
+
+        let mut listed = self.heads.get(&partition).cloned().unwrap_or_default();
         listed.sort_by_key(|head| head.term.0);
 
-        let mut copies = Vec::new();
+        let mut copies = Copies::default();
         for head in listed.iter().rev().filter(|head| !listed.iter().any(|other| other.supersedes(head))) {
             let path = head.path(self.owner);
             let file = shared.bucket.get(&path, None).await?;
@@ -84,10 +93,21 @@ impl Search {
                 }
                 ObjectError::UnknownKey(_) => error.to_string(),
             });
-            copies.push(opened.map_err(Error::unreadable(&path))?);
+            copies.push(opened.map_err(Error::unreadable(&path))?, !has_rival && head.claim >= self.claim);
         }
-        copies.extend(self.in_cuts.get(&PartitionId { topic: topic.id, index }).map(|cut| cut.state.clone()));
+        if let Some(cut) = cut {
+            copies.push(cut.state.clone(), !has_rival && Some(cut.round) > self.claim);
+        }
         Ok(copies)
+    }
+}
+
+impl Copies {
+    fn push(&mut self, copy: LogState, is_own: bool) {
+        if is_own {
+            self.own.push(copy.clone());
+        }
+        self.all.push(copy);
     }
 }
 
@@ -119,7 +139,7 @@ async fn find_in_cuts<S: Site>(
                 wanted.push((topic, index));
             } else {
                 let is_partial = cut.topics.iter().any(|saved| saved.is_partial && saved.name == *topic.name);
-                let in_cut = InCut { state: state_of(saved), has_rival: cut.has_rival, is_partial };
+                let in_cut = InCut { state: state_of(saved), round: file.round, has_rival: cut.has_rival, is_partial };
                 found.insert(PartitionId { topic: topic.id, index }, in_cut);
             }
         }
@@ -195,7 +215,7 @@ async fn preview_of<S: Site>(
     let Some(info) = topic.partition(PartitionIndex(index)) else { return Ok(None) };
 
     let copies = search.copies(shared, topic, PartitionIndex(index)).await?;
-    let latest = decide::latest(&copies).filter(|latest| latest.end > KafkaOffset::ZERO);
+    let latest = decide::latest(&copies.all).filter(|latest| latest.end > KafkaOffset::ZERO);
     Ok(latest.map(|latest| StoredPartition {
         topic: name,
         partition: index,
