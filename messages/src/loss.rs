@@ -32,10 +32,12 @@ pub enum LossKind {
     LiveSource,
     /// An open transaction would be aborted, although its producer may count on its commit.
     OpenTransactions,
+    /// Restored records would stay in a store where another cluster can delete them.
+    UnprotectedRecords,
 }
 
 impl LossKind {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::ExpiredRecords,
         Self::RemovedRecords,
         Self::MissingOffsets,
@@ -44,6 +46,7 @@ impl LossKind {
         Self::UnknownSettings,
         Self::LiveSource,
         Self::OpenTransactions,
+        Self::UnprotectedRecords,
     ];
 
     /// The word by which an operator accepts it.
@@ -57,6 +60,7 @@ impl LossKind {
             Self::UnknownSettings => "unknown-settings",
             Self::OpenTransactions => "open-transactions",
             Self::LiveSource => "live-source",
+            Self::UnprotectedRecords => "unprotected-records",
         }
     }
 }

@@ -49,6 +49,10 @@ pub trait Store {
     async fn list(&self, folder: &str, from: Option<PageToken>) -> Result<Listing>;
     /// A missing object is no error.
     async fn delete(&self, paths: Vec<String>, progress: &Progress) -> Result<()>;
+    /// Whether the path is read from `thalweg.remote.source.url`.
+    async fn is_in_source(&self, _path: &str) -> Result<bool> {
+        Ok(false)
+    }
 }
 
 /// Names directly within a folder.

@@ -145,15 +145,19 @@ fn a_lagging_replica_of_the_store_gives_its_newest_whole_cut_and_is_only_read() 
         assert_eq!(plan["losses"][0]["subject"], "orders-0, offsets 3 to 6", "{plan}");
     }
     let refusal = site.try_run("cluster restore").unwrap_err();
-    assert!(refusal.contains("`--accept removed-records`"), "{refusal}");
+    assert!(refusal.contains("`--accept removed-records,unprotected-records`"), "{refusal}");
     let (_, offered) = refusal.split_once("`--at ").unwrap();
-    let said = site.run(&format!("cluster restore --at {}", offered.split('`').next().unwrap()));
+    let restore = format!("cluster restore --at {}", offered.split('`').next().unwrap());
+    site.refuses(&restore, "`--accept unprotected-records`");
+    let said = site.run(&format!("{restore} --accept unprotected-records"));
     assert!(said.contains("the source is read-only"), "{said}");
 
     site.write("orders", &numbers(3..4));
     node.restart();
     assert_eq!(site.read("orders", 0), numbers(0..4));
     site.says("backup create afterwards", "created");
+    let plan = site.says("topic restore orders --as copy --dry-run", "would restore");
+    assert!(!plan.contains("unprotected-records"), "{plan}");
     await_cut(&site);
     becomes(Value::Array(Vec::new()), || json(&site, "remote status")["nodes"][0]["problems"].clone());
     assert!(files() == files_before, "the source has changed");

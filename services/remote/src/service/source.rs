@@ -141,4 +141,8 @@ impl Store for Stores {
         }
         self.own.delete(paths, progress).await
     }
+
+    async fn is_in_source(&self, path: &str) -> Result<bool> {
+        Ok(self.home_of(path).await? == Home::Source)
+    }
 }

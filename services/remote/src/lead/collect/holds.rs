@@ -2,7 +2,7 @@
 //!
 //! It lies in that folder. If the holder may only read there, it lies among the holder's own *needs*.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crc32c::crc32c;
@@ -18,7 +18,8 @@ use crate::layout::{File, Kind, folder_name, forgotten_path, mark_path, reviewed
 use crate::lead::Turn;
 use crate::node::Shared;
 use crate::point::Point;
-use crate::{Error, Result, Site};
+use crate::settings::RemoteSettings;
+use crate::{Error, Result, Site, Store as _};
 
 /// Begins a hold's header, which has the length of an id. Release 0.4.0 so takes it for one.
 const MAGIC_AND_VERSION: &[u8; 12] = b"THALWEGN\x01\0\0\0";
@@ -65,6 +66,30 @@ pub(in crate::lead) async fn hold<S: Site>(shared: &Shared<S>, turn: Turn, point
         are_writable &= write(shared, turn, source, ids.into()).await?;
     }
     Ok(are_writable)
+}
+
+/// The folders of `thalweg.remote.source.url` that have objects of the cut. Their clusters see no hold of this one.
+pub(in crate::lead) async fn unprotected_folders<S: Site>(shared: &Shared<S>, point: &Point) -> Result<Vec<u64>> {
+    if shared.site.settings().service::<RemoteSettings>().source_url.is_none() {
+        return Ok(Vec::new());
+    }
+
+    let mut folders = BTreeSet::new();
+    let mut note = |object: ObjectId| {
+        folders.insert(object.owner);
+    };
+    let mut tracer = Tracer::new(shared);
+    for saved in point.partitions() {
+        tracer.trace(&saved.segments, &mut note).await?;
+    }
+
+    let mut unprotected = Vec::new();
+    for folder in folders {
+        if shared.site.store().is_in_source(&mark_path(folder)).await? {
+            unprotected.push(folder);
+        }
+    }
+    Ok(unprotected)
 }
 
 /// Returns false if the source's folder is read-only.

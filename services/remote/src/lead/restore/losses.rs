@@ -7,6 +7,7 @@ use thalweg_model::metadata::features::SHARE_VERSION;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel};
 use thalweg_service::cluster::GroupUse;
 
+use crate::layout::folder_name;
 use crate::point::Point;
 
 /// An operator who names a topic wants its records, whatever its settings were.
@@ -21,6 +22,14 @@ pub(super) fn of_rival() -> Loss {
     let detail = "two copies of the cluster wrote cuts at that time, and this one may be from the wrong copy; \
         compare the offsets of several cuts with --dry-run, and name one with --at";
     Loss::new(LossKind::RemovedRecords, "the other copy's records", detail)
+}
+
+/// A cluster that seems dead may return, so its silence is no protection.
+pub(super) fn of_source(folder: u64) -> Loss {
+    let detail = "the restored topics would read their old records from thalweg.remote.source.url, where the old \
+        cluster can delete them; keep that cluster stopped or stop the replication of its deletions, or else copy \
+        the folder into this cluster's store first";
+    Loss::new(LossKind::UnprotectedRecords, format!("folder {}", folder_name(folder)), detail)
 }
 
 /// The groups whose coordinators would refuse the cut's offsets.

@@ -34,6 +34,7 @@ use self::finish::{SCHEMAS_TOPIC, TopicIds, placing};
 pub(crate) use self::search::list_cuts;
 use self::search::{Found, Search};
 pub(super) use self::wanted::{Scope, Wanted};
+use super::collect::holds::unprotected_folders;
 use super::{Lead, Turn};
 use crate::bucket::{File, Kind};
 use crate::point::Point;
@@ -103,6 +104,12 @@ impl<S: Site> Lead<S> {
 
         remarks.extend(found.choice.clone());
         losses.extend(self.losses_of_groups(&found.point).await?);
+
+        // This cluster's own cuts name only objects on which it relies already.
+        if site.image().remote.owner != Some(found.file.owner) {
+            let folders = unprotected_folders(&self.shared, &found.point).await?;
+            losses.extend(folders.into_iter().map(losses::of_source));
+        }
 
         let backup = (found.file.kind == Kind::Backups).then(|| found.file.label.clone());
         Ok(Report { cut: Some(found.point.summary(backup)), remarks, losses, ..Report::default() })
