@@ -25,6 +25,10 @@ pub enum StoreRequest {
     /// What the store has of these partitions, for the preview of a recovery.
     Stored {
         partitions: Vec<(String, i32)>,
+        /// Asks for [`StoreReply::Offsets`] of the first partition, which is a coordinator's. A store without any
+        /// gives the usual reply, and so does release 0.4.0.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        with_offsets: bool,
     },
     /// Every node tries the store out.
     Check,
@@ -153,6 +157,7 @@ pub enum StoreReply {
     Backups(Vec<Backup>),
     Cuts(Vec<ListedCut>),
     Stored(Vec<crate::admin::StoredPartition>),
+    Offsets(StoredOffsets),
     Jobs(Vec<ListedJob>),
     Started(u64),
     /// The job, or the catalog, is not finished.
@@ -266,6 +271,15 @@ pub struct UnsetOffset {
     pub topic: String,
     pub partition: i32,
     pub offset: i64,
+}
+
+/// The groups' offsets in one partition of `__consumer_offsets` or `__share_group_state`, as a cut has them.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StoredOffsets {
+    pub taken_ms: i64,
+    /// A replica that reaches this offset has them all. A cut of release 0.4.0 lacks it.
+    pub end_offset: Option<i64>,
+    pub offsets: Vec<UnsetOffset>,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

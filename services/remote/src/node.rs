@@ -275,7 +275,13 @@ impl<S: Site> Node<S> {
             }
             StoreRequest::Check => check::run(shared).await.map(StoreReply::Report),
             StoreRequest::Cuts { cluster } => restore::list_cuts(shared, cluster).await.map(StoreReply::Cuts),
-            StoreRequest::Stored { partitions } => recovery::preview(shared, partitions).await.map(StoreReply::Stored),
+            StoreRequest::Stored { partitions, with_offsets: true } => {
+                let found = recovery::preview_offsets(shared, partitions.first()).await?;
+                Ok(found.map_or(StoreReply::Stored(Vec::new()), StoreReply::Offsets))
+            }
+            StoreRequest::Stored { partitions, with_offsets: false } => {
+                recovery::preview(shared, partitions).await.map(StoreReply::Stored)
+            }
             StoreRequest::Start(_) | StoreRequest::Poll { .. } | StoreRequest::Jobs | StoreRequest::Cancel { .. } => {
                 let nobody = || Error::Unavailable("the controller has no leader".to_owned());
                 let leader = shared.site.members().await.controller.ok_or_else(nobody)?;

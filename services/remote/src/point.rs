@@ -65,6 +65,9 @@ pub(crate) struct Point {
     /// The partitions of `__consumer_offsets` whose groups have earlier offsets, or none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) stale_offsets: BTreeMap<usize, Stale>,
+    /// The ends of the group and share coordinators' logs, by Raft group. Their recoveries compare with these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) coordinator_ends: BTreeMap<u64, i64>,
     /// Only read, and empty once the file is open.
     #[serde(default, skip_serializing)]
     pub(crate) ties: EarlierTies,
@@ -194,6 +197,8 @@ impl Point {
 
     pub(crate) fn digest(mut self) -> Digest {
         self.taken_ms = 0;
+        // An idle consumer commits the same offsets again and again.
+        self.coordinator_ends.clear();
         let mut hasher = DefaultHasher::new();
         hasher.write(&encode(&self, self.partitions()));
         Digest(hasher.finish())

@@ -25,7 +25,7 @@ fn create_on(site: &Site, topic: &str, replicas: &str, settings: &str) {
 
 /// Waits until the store could give the partition this end, and returns the end that it has.
 fn await_stored(site: &Site, topic: &str, least: i64) -> i64 {
-    let request = StoreRequest::Stored { partitions: vec![(topic.to_owned(), 0)] };
+    let request = StoreRequest::Stored { partitions: vec![(topic.to_owned(), 0)], with_offsets: false };
     let request = AdminRequest::Store(Box::new(request));
     let address = site.bootstrap.split(',').next().unwrap();
     eventually(|| {
@@ -311,6 +311,34 @@ fn an_accepted_loss_takes_the_records_before_its_first_file_from_the_store() {
     await_cut(&site);
     accept_loss_of(&mut node, &[]);
     assert_eq!(site.read("plain", 0), values(0..35));
+}
+
+#[test]
+fn a_recovery_from_a_stale_node_shows_what_only_a_cut_has() {
+    let store = scratch_dir();
+    let settings = ["offsets.topic.num.partitions=1", "thalweg.remote.cut.retention.ms=86400000"];
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&settings));
+    site.run("topic create orders");
+    site.write("orders", &numbers(0..5));
+    site.commit("billing", "orders", 1);
+    await_cut(&site);
+    eventually(|| site.try_run("cluster health"));
+
+    cluster.node(3).stop();
+    site.commit("billing", "orders", 4);
+    eventually(|| site.try_run("backup create whole"));
+    for lost in [1, 2] {
+        cluster.node(lost).kill9();
+    }
+
+    cluster.node(3).spawn();
+    let kept = Site::at(cluster.node(3).bootstrap());
+    eventually(|| kept.try_run("cluster recover --metadata --keep 3 --execute"));
+
+    let recover = "cluster recover __consumer_offsets:0 --keep 3";
+    kept.says(recover, "billing,orders,0,4");
+    kept.refuses(&format!("{recover} --execute"), "`--accept missing-offsets`");
+    kept.says(&format!("{recover} --execute --accept missing-offsets"), "billing,orders,0,4");
 }
 
 #[test]

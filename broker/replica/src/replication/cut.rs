@@ -11,6 +11,7 @@ use thalweg_coordinator::share::{self, ShareStateShard};
 use thalweg_coordinator::transaction::{STATE_TOPIC, TopicPartition, TransactionShard};
 use thalweg_coordinator::{Now, partition_for};
 use thalweg_messages::link::{Bounds, CommitQuery, CutStep, End, Quorum, Stage, Survey};
+use thalweg_model::internal_topics::SHARE_STATE_TOPIC;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::{NodeId, StrBytes};
@@ -112,6 +113,18 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
 pub fn coordinator_of<'a>(image: &'a ClusterImage, group: &str) -> Option<&'a PartitionInfo> {
     let partitions = &image.topic(OFFSETS_TOPIC)?.partitions;
     partitions.get(partition_for(group, partitions.len() as u32).0 as usize)
+}
+
+/// The partition of `__share_group_state` that has this share group's state in a topic's partition.
+pub fn share_coordinator_of<'a>(
+    image: &'a ClusterImage,
+    group: &str,
+    topic: uuid::Uuid,
+    partition: i32,
+) -> Option<&'a PartitionInfo> {
+    let key = share::StateKey { group: StrBytes::from_string(group.to_owned()), topic, partition };
+    let partitions = &image.topic(SHARE_STATE_TOPIC)?.partitions;
+    partitions.get(partition_for(&key.coordinator_key(), partitions.len() as u32).0 as usize)
 }
 
 async fn hold(host: &impl CutHost, image: &ClusterImage, id: u64, query: Option<&CommitQuery>, survey: &mut Survey) {

@@ -7,10 +7,12 @@
 //! | `decide` | compares those with the kept replica |
 //! | `transactions` | decides the transactions whose markers the store lacks |
 //! | `resume` | checks the store's records, hands them to the replica, and ends its wait |
+//! | `offsets` | finds the groups' offsets that the recovery of a coordinator's partition may lose |
 
 mod decide;
 mod head;
 mod heads;
+mod offsets;
 mod resume;
 mod search;
 mod transactions;
@@ -25,6 +27,7 @@ use thalweg_replica::orders::recovery::{LogState, Order};
 use thalweg_replica::orders::remote::{self, Done, Standing};
 
 pub(crate) use self::heads::{audit_heads, delete_all_heads, note_change, tidy_heads};
+pub(crate) use self::offsets::preview_offsets;
 pub(crate) use self::search::preview;
 use crate::node::Shared;
 use crate::{Error, Result, Site};

@@ -199,9 +199,16 @@ pub(crate) async fn preview<S: Site>(
         let previews = stream::iter(partitions).map(|(name, index)| preview_of(shared, &search, name, index));
         previews.buffered(CONCURRENCY).try_collect::<Vec<_>>().await
     };
-    let late = || Error::Unavailable(format!("the search has taken more than {PREVIEW_TIME_MAX:?}"));
-    let found = unless(shared.site.sleep(PREVIEW_TIME_MAX), searching).await.ok_or_else(late)??;
+    let found = within_preview_time(shared, searching).await?;
     Ok(found.into_iter().flatten().collect())
+}
+
+pub(super) async fn within_preview_time<S: Site, T>(
+    shared: &Shared<S>,
+    searching: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let late = || Error::Unavailable(format!("the search has taken more than {PREVIEW_TIME_MAX:?}"));
+    unless(shared.site.sleep(PREVIEW_TIME_MAX), searching).await.ok_or_else(late)?
 }
 
 async fn preview_of<S: Site>(

@@ -7,15 +7,20 @@ use thalweg_messages::admin::{
     AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, PartitionFork, Remains, StoredPartition,
 };
 use thalweg_messages::loss::{Loss, Losses};
-use thalweg_messages::remote::{StoreReply, StoreRequest};
+use thalweg_messages::remote::{StoreReply, StoreRequest, StoredOffsets, UnsetOffset};
 use thalweg_tools_base::consent::{self, Accept};
 
 use super::{recover_losses, recover_metadata};
 use crate::cli::Global;
 use crate::cluster::Cluster;
+use crate::commands::remote::ask;
+use crate::commands::remote::restore::offsets_text;
 use crate::commands::topic::forks;
 use crate::failure::Failure;
 use crate::output::Table;
+
+/// The topics whose content a cut has as groups' offsets, and not as records.
+const OFFSETS_TOPICS: [&str; 2] = ["__consumer_offsets", "__share_group_state"];
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").args(["partition", "metadata"])))]
@@ -59,6 +64,16 @@ struct Report {
     store_problem: Option<String>,
     /// The records that `--keep` gives up, although a live node or the store has them.
     losses: Losses,
+    /// The groups' offsets in a cut that is ahead of the kept replica.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unset_offsets: Vec<UnsetOffset>,
+}
+
+/// What the remote store has of the leaderless partitions.
+#[derive(Default)]
+struct InStore {
+    partitions: Vec<StoredPartition>,
+    offsets: Option<StoredOffsets>,
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -77,14 +92,17 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
     }
 
-    let (stored, store_problem) = match stored_of(&mut cluster, &partitions) {
-        Ok(stored) => (stored, None),
-        Err(failure) => (Vec::new(), Some(failure.to_string())),
+    let keeps_offsets = arguments.keep.is_some() && partitions.iter().all(|one| OFFSETS_TOPICS.contains(&&*one.topic));
+    let (in_store, store_problem) = match stored_of(&mut cluster, &partitions, keeps_offsets) {
+        Ok(in_store) => (in_store, None),
+        Err(failure) => (InStore::default(), Some(failure.to_string())),
     };
+    let stored = in_store.partitions;
 
     let mut kept = None;
     let mut fork = None;
     let mut losses = Losses::default();
+    let mut unset_offsets = Vec::new();
     if let (Some(node), Some(wanted)) = (arguments.keep, partitions.first()) {
         let known = wanted.replicas.iter().find(|replica| replica.node == node);
         if known.is_none_or(|replica| replica.end_offset.is_none() && !is_all_lost(wanted)) {
@@ -92,7 +110,16 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
                 .hint("`thalweg cluster recover` lists the replicas"));
         }
 
-        let (unasked, asked) = losses_of(wanted, node, stored.first(), arguments.without_store);
+        let (mut unasked, asked) = losses_of(wanted, node, stored.first(), arguments.without_store);
+        if let Some(cut) = in_store.offsets
+            && let Some(loss) = recover_losses::of_offsets(wanted, node, &cut)
+        {
+            unasked.push(loss);
+            unset_offsets = cut.offsets;
+        }
+        if keeps_offsets && store_problem.is_some() && !arguments.without_store {
+            unasked.push(recover_losses::of_unknown_offsets(wanted));
+        }
         losses = unasked.iter().cloned().chain(asked).collect();
         if arguments.execute {
             unasked.check(&arguments.accept.consent())?;
@@ -104,9 +131,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             fork = forks.into_iter().rfind(|fork| fork.partition == partition).filter(|fork| fork.cause == "recovery");
         }
     }
-    global
-        .output()
-        .emit(&Report { partitions, kept, fork, stored, store_problem, losses }, |report| text_of(report, arguments))
+    let report = Report { partitions, kept, fork, stored, store_problem, losses, unset_offsets };
+    global.output().emit(&report, |report| text_of(report, arguments))
 }
 
 /// The losses that need `--accept`, and the one that `--without-store` asks for.
@@ -129,19 +155,17 @@ fn losses_of(
 }
 
 /// Empty if the cluster has no remote store.
-fn stored_of(cluster: &mut Cluster, leftovers: &[Leftover]) -> Result<Vec<StoredPartition>, Failure> {
+fn stored_of(cluster: &mut Cluster, leftovers: &[Leftover], with_offsets: bool) -> Result<InStore, Failure> {
     if leftovers.is_empty() {
-        return Ok(Vec::new());
+        return Ok(InStore::default());
     }
 
     let partitions = leftovers.iter().map(|leftover| (leftover.topic.clone(), leftover.partition)).collect();
-    if let AdminReply::Store(reply) =
-        cluster.admin(&AdminRequest::Store(Box::new(StoreRequest::Stored { partitions })))?
-        && let StoreReply::Stored(stored) = *reply
-    {
-        return Ok(stored);
+    match ask(cluster, StoreRequest::Stored { partitions, with_offsets })? {
+        StoreReply::Stored(partitions) => Ok(InStore { partitions, offsets: None }),
+        StoreReply::Offsets(offsets) => Ok(InStore { partitions: Vec::new(), offsets: Some(offsets) }),
+        _ => Err(Failure::new("the broker's reply does not fit the request")),
     }
-    Err(Failure::new("the broker's reply does not fit the request"))
 }
 
 fn is_all_lost(partition: &Leftover) -> bool {
@@ -211,6 +235,7 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
         + &consent::render(&report.losses)
         + &what
         + &forks::text_of(report.fork.as_slice())
+        + &offsets_text(&report.unset_offsets)
 }
 
 fn store_text_of(report: &Report, arguments: &Arguments) -> String {

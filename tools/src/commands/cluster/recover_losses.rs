@@ -2,6 +2,8 @@
 
 use thalweg_messages::admin::{LeftReplica, LeftState, Leftover, MetadataNode, MetadataReport, StoredPartition};
 use thalweg_messages::loss::{Loss, LossKind};
+use thalweg_messages::remote::StoredOffsets;
+use thalweg_text::time::format_ms;
 
 /// The end of a log. As in Raft, the epoch counts first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +64,26 @@ pub(super) fn of_store(partition: &Leftover, node: i32, unused: &StoredPartition
     let detail =
         format!("the recovery does not take the store's offsets from {first_lost} up to {}", unused.end_offset);
     Some(with_count(Loss::new(LossKind::RemovedRecords, subject(partition), detail), unused.end_offset - first_lost))
+}
+
+/// The groups' offsets that a cut has, unless the kept replica of their coordinator is known to reach that cut.
+pub(super) fn of_offsets(partition: &Leftover, node: i32, cut: &StoredOffsets) -> Option<Loss> {
+    let kept = partition.replicas.iter().find(|replica| replica.node == node)?;
+    if cut.end_offset.is_some_and(|end| kept.end_offset >= Some(end)) {
+        return None;
+    }
+
+    let detail = format!(
+        "node {node} may lack groups' offsets that the cut of {} has; stop those groups, and set the offsets that \
+         this command prints after the recovery",
+        format_ms(cut.taken_ms)
+    );
+    Some(Loss::new(LossKind::MissingOffsets, subject(partition), detail))
+}
+
+pub(super) fn of_unknown_offsets(partition: &Leftover) -> Loss {
+    let detail = "the remote store cannot be read, and may have later offsets of its groups";
+    Loss::new(LossKind::MissingOffsets, subject(partition), detail)
 }
 
 fn subject(partition: &Leftover) -> String {
@@ -158,6 +180,19 @@ mod tests {
         assert_eq!(records(of_replicas(&partition, 1, Some(&stored(12)))), Some(3));
         assert_eq!(records(of_store(&partition, 1, &stored(12))), Some(2));
         assert_eq!(of_store(&partition, 2, &stored(12)), None);
+    }
+
+    #[test]
+    fn a_cuts_offsets_are_lost_unless_the_kept_replica_reaches_it() {
+        let partition = partition((2, 10, LeftState::Intact), (2, 15, LeftState::Intact));
+        let is_lost = |node, end_offset| {
+            of_offsets(&partition, node, &StoredOffsets { taken_ms: 0, end_offset, offsets: Vec::new() }).is_some()
+        };
+
+        assert!(!is_lost(1, Some(10)));
+        assert!(is_lost(1, Some(11)));
+        assert!(is_lost(2, None), "a cut of 0.4.0 has no end");
+        assert!(is_lost(3, Some(1)), "the node has no log");
     }
 
     #[test]

@@ -82,7 +82,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     }
 }
 
-fn ask(cluster: &mut Cluster, request: StoreRequest) -> Result<StoreReply, Failure> {
+pub(crate) fn ask(cluster: &mut Cluster, request: StoreRequest) -> Result<StoreReply, Failure> {
     match cluster.admin(&AdminRequest::Store(Box::new(request)))? {
         AdminReply::Store(reply) => Ok(*reply),
         _ => Err(unexpected()),

@@ -112,7 +112,7 @@ impl From {
     }
 }
 
-fn offsets_text(offsets: &[UnsetOffset]) -> String {
+pub(crate) fn offsets_text(offsets: &[UnsetOffset]) -> String {
     if offsets.is_empty() {
         return String::new();
     }

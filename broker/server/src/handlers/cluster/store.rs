@@ -14,12 +14,14 @@ pub(crate) const fn operation(request: &StoreRequest) -> Operation {
         | StoreRequest::Clusters
         | StoreRequest::Backups { .. }
         | StoreRequest::Cuts { .. }
-        | StoreRequest::Stored { .. }
+        | StoreRequest::Stored { with_offsets: false, .. }
         | StoreRequest::Jobs => Operation::Describe,
         StoreRequest::Node(_) => Operation::ClusterAction,
-        StoreRequest::Check | StoreRequest::Start(_) | StoreRequest::Poll { .. } | StoreRequest::Cancel { .. } => {
-            Operation::Alter
-        }
+        StoreRequest::Check
+        | StoreRequest::Stored { with_offsets: true, .. }
+        | StoreRequest::Start(_)
+        | StoreRequest::Poll { .. }
+        | StoreRequest::Cancel { .. } => Operation::Alter,
     }
 }
 

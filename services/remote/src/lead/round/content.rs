@@ -40,7 +40,8 @@ pub(super) fn assemble(mut draft: Draft, plain: &BTreeSet<GroupId>) -> Point {
     for (index, info) in partitions(&image, OFFSETS_TOPIC).enumerate() {
         stale_offsets.extend(lack_of(&draft, info.group).map(|stale| (index, stale)));
     }
-    Point { taken_ms: draft.taken_ms, topics, groups: draft.groups, stale_offsets, ..metadata(&image) }
+    let Draft { taken_ms, groups, coordinator_ends, .. } = draft;
+    Point { taken_ms, topics, groups, stale_offsets, coordinator_ends, ..metadata(&image) }
 }
 
 fn saved_topic(draft: &mut Draft, topic: &Topic) -> SavedTopic {

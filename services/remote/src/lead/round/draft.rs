@@ -84,6 +84,8 @@ pub(super) struct Draft {
     /// The sum of the ends of the mirrors whose links have no cut.
     pub(super) copy_progress: i64,
     pub(super) groups: GroupOffsets,
+    /// As [`crate::point::Point::coordinator_ends`].
+    pub(super) coordinator_ends: BTreeMap<u64, i64>,
     /// Also those in topics that the cut lacks.
     pub(super) commits: Vec<thalweg_messages::link::Commit>,
     /// The groups that have members.

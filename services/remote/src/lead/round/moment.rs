@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use thalweg_messages::link::{CommitQuery, CutStep};
-use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cluster::Cluster;
 use thalweg_service::cut::{Rounds, ask, partitions};
@@ -26,7 +26,7 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
     }
 
     let topics = topics_with(&draft, None);
-    let starts = Rounds::read_starts(cluster, &image, &topics).await;
+    let starts = Rounds::read_starts(cluster, &image, &topics_with(&draft, Some(SHARE_STATE_TOPIC))).await;
     for info in topics_with(&draft, Some(TRANSACTIONS_TOPIC)).iter().flat_map(|topic| partitions(&image, topic)) {
         if starts.leader(info).is_none() {
             draft.add_trouble(info.group, Trouble::NoLeader);
@@ -70,6 +70,12 @@ fn judge_groups(rounds: &mut Rounds, draft: &mut Draft) {
     let image = draft.image.clone();
     for info in partitions(&image, OFFSETS_TOPIC).filter(|info| rounds.offsets.leader(info).is_none()) {
         draft.add_trouble(info.group, Trouble::NoLeader);
+    }
+
+    for (topic, findings) in [(OFFSETS_TOPIC, &rounds.offsets), (SHARE_STATE_TOPIC, &rounds.starts)] {
+        for info in partitions(&image, topic) {
+            draft.coordinator_ends.extend(findings.leader(info).map(|led| (info.group.0, led.bounds.end.offset)));
+        }
     }
 
     draft.groups = rounds.offsets.take_offsets(&image);
