@@ -30,6 +30,11 @@ pub enum StoreRequest {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         with_offsets: bool,
     },
+    /// The store's topics that this node's metadata lacks, for the preview of its recovery. The node fills in its
+    /// cluster's folder.
+    UnknownTopics {
+        folder: Option<u64>,
+    },
     /// Every node tries the store out.
     Check,
     /// Answered with the job's number. The controller's leader runs the jobs.
@@ -159,6 +164,7 @@ pub enum StoreReply {
     Stored(Vec<crate::admin::StoredPartition>),
     Offsets(StoredOffsets),
     Jobs(Vec<ListedJob>),
+    UnknownTopics(UnknownTopics),
     Started(u64),
     /// The job, or the catalog, is not finished.
     Running(String),
@@ -237,6 +243,20 @@ pub struct ListedCut {
     pub taken_ms: i64,
     pub topics: usize,
     pub stale_partitions: usize,
+}
+
+/// The topics that the store has and a node's metadata lacks. Each was deleted, or created without that node.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UnknownTopics {
+    pub node: i32,
+    pub topics: Vec<StoredTopic>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StoredTopic {
+    pub id: Uuid,
+    /// `None` for a tiered topic that the newest cut lacks, because only cuts have names.
+    pub name: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -282,6 +282,9 @@ impl<S: Site> Node<S> {
             StoreRequest::Stored { partitions, with_offsets: false } => {
                 recovery::preview(shared, partitions).await.map(StoreReply::Stored)
             }
+            StoreRequest::UnknownTopics { folder } => {
+                recovery::preview_topics(shared, folder).await.map(StoreReply::UnknownTopics)
+            }
             StoreRequest::Start(_) | StoreRequest::Poll { .. } | StoreRequest::Jobs | StoreRequest::Cancel { .. } => {
                 let nobody = || Error::Unavailable("the controller has no leader".to_owned());
                 let leader = shared.site.members().await.controller.ok_or_else(nobody)?;

@@ -53,6 +53,14 @@ fn restart_empty(node: &mut Broker) {
     node.restart();
 }
 
+/// Later topics get no replica on that node.
+fn stop_third(cluster: &mut Cluster) {
+    cluster.node(3).kill9();
+    for node in [1, 2] {
+        cluster.get(node).await_log("a node is down node=3");
+    }
+}
+
 /// A cluster whose tiered topic `archive` has lost its only replica. The store has its 100 records.
 fn with_lost_archive(store: &Path) -> (Cluster, Site) {
     let (mut cluster, site) = three_with(in_dir(store));
@@ -324,21 +332,50 @@ fn a_recovery_from_a_stale_node_shows_what_only_a_cut_has() {
     await_cut(&site);
     eventually(|| site.try_run("cluster health"));
 
-    cluster.node(3).stop();
+    stop_third(&mut cluster);
     site.commit("billing", "orders", 4);
-    eventually(|| site.try_run("backup create whole"));
+    eventually(|| site.try_run("topic create late --replication-factor 2"));
+    // A partial backup stays, and keeps its name.
+    let mut names = 0..;
+    eventually(|| site.try_run(&format!("backup create try-{}", names.next().unwrap())));
     for lost in [1, 2] {
         cluster.node(lost).kill9();
     }
 
     cluster.node(3).spawn();
     let kept = Site::at(cluster.node(3).bootstrap());
+    let preview = kept.says("cluster recover --metadata", "the remote store has topics that node 3 lacks");
+    let restorable: Vec<_> = preview.lines().filter(|line| line.contains("`thalweg topic restore`")).collect();
+    assert!(restorable.len() == 1 && restorable[0].contains("late"), "{preview}");
     eventually(|| kept.try_run("cluster recover --metadata --keep 3 --execute"));
 
     let recover = "cluster recover __consumer_offsets:0 --keep 3";
     kept.says(recover, "billing,orders,0,4");
     kept.refuses(&format!("{recover} --execute"), "`--accept missing-offsets`");
     kept.says(&format!("{recover} --execute --accept missing-offsets"), "billing,orders,0,4");
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_recovery_of_the_metadata_shows_a_tiered_topic_that_no_cut_has() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    site.run(&format!("topic create known {TIERED} -c retention.ms=-1"));
+    fill(&site, "known", 0..60);
+    await_stored(&site, "known", 1);
+    eventually(|| site.try_run("cluster health"));
+
+    stop_third(&mut cluster);
+    eventually(|| site.try_run(&format!("topic create late --replication-factor 2 {TIERED} -c retention.ms=-1")));
+    fill(&site, "late", 0..60);
+    await_stored(&site, "late", 1);
+    for lost in [1, 2] {
+        cluster.node(lost).kill9();
+    }
+
+    cluster.node(3).spawn();
+    let preview = Site::at(cluster.node(3).bootstrap()).says("cluster recover --metadata", "topics that node 3 lacks");
+    assert_eq!(preview.matches("none, unless an earlier cut").count(), 1, "{preview}");
 }
 
 #[test]

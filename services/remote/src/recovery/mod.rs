@@ -8,6 +8,7 @@
 //! | `transactions` | decides the transactions whose markers the store lacks |
 //! | `resume` | checks the store's records, hands them to the replica, and ends its wait |
 //! | `offsets` | finds the groups' offsets that the recovery of a coordinator's partition may lose |
+//! | `topics` | finds the topics that a recovery of the metadata may lose |
 
 mod decide;
 mod head;
@@ -15,6 +16,7 @@ mod heads;
 mod offsets;
 mod resume;
 mod search;
+mod topics;
 mod transactions;
 
 use std::cell::Cell;
@@ -29,6 +31,7 @@ use thalweg_replica::orders::remote::{self, Done, Standing};
 pub(crate) use self::heads::{audit_heads, delete_all_heads, note_change, tidy_heads};
 pub(crate) use self::offsets::preview_offsets;
 pub(crate) use self::search::preview;
+pub(crate) use self::topics::preview_topics;
 use crate::node::Shared;
 use crate::{Error, Result, Site};
 

@@ -5,11 +5,14 @@ use std::fmt::Write as _;
 use serde::Serialize;
 use thalweg_messages::admin::{AdminReply, AdminRequest, MetadataNode, MetadataReport};
 use thalweg_messages::loss::{Consent, Losses};
+use thalweg_messages::remote::{StoreReply, StoreRequest, UnknownTopics};
+use thalweg_protocol::uuid_text;
 use thalweg_tools_base::consent;
 
 use super::recover_losses;
 use crate::cli::Global;
 use crate::cluster::Cluster;
+use crate::commands::remote::ask;
 use crate::failure::Failure;
 use crate::output::{Table, commas};
 use crate::time::format_ms;
@@ -22,6 +25,10 @@ struct Report {
     kept: Option<i32>,
     /// The changes that `--keep` gives up, although a live node has them.
     losses: Losses,
+    /// The remote store's topics that the responding node lacks.
+    stored: UnknownTopics,
+    /// The reason why they are unknown.
+    store_problem: Option<String>,
 }
 
 pub(super) fn run(global: &Global, keep: Option<i32>, execute: bool, consent: &Consent) -> Result<(), Failure> {
@@ -29,6 +36,11 @@ pub(super) fn run(global: &Global, keep: Option<i32>, execute: bool, consent: &C
     let AdminReply::Metadata(metadata) = cluster.admin(&AdminRequest::Metadata)? else {
         return Err(Failure::new("cannot fetch the state of the cluster's metadata"));
     };
+    let (stored, store_problem) = match stored_topics(&mut cluster, &metadata) {
+        Ok(stored) => (stored, None),
+        Err(failure) => (UnknownTopics::default(), Some(failure.to_string())),
+    };
+
     let mut losses = Losses::default();
     if let Some(node) = keep {
         check(&metadata, node)?;
@@ -38,8 +50,19 @@ pub(super) fn run(global: &Global, keep: Option<i32>, execute: bool, consent: &C
             cluster.admin(&AdminRequest::KeepMetadata { node })?;
         }
     }
-    let report = Report { metadata, kept: keep.filter(|_| execute), losses };
+    let report = Report { metadata, kept: keep.filter(|_| execute), losses, stored, store_problem };
     global.output().emit(&report, |report| text_of(report, keep))
+}
+
+/// Empty if the cluster has no remote store, or needs no recovery.
+fn stored_topics(cluster: &mut Cluster, metadata: &MetadataReport) -> Result<UnknownTopics, Failure> {
+    if metadata.refused.is_some() {
+        return Ok(UnknownTopics::default());
+    }
+    match ask(cluster, StoreRequest::UnknownTopics { folder: None })? {
+        StoreReply::UnknownTopics(stored) => Ok(stored),
+        _ => Err(Failure::new("the broker's reply does not fit the request")),
+    }
 }
 
 fn check(metadata: &MetadataReport, node: i32) -> Result<(), Failure> {
@@ -57,7 +80,8 @@ fn check(metadata: &MetadataReport, node: i32) -> Result<(), Failure> {
 
 fn text_of(report: &Report, keep: Option<i32>) -> String {
     let metadata = &report.metadata;
-    let mut text = nodes_of(metadata) + &changes_of(metadata) + &consent::render(&report.losses);
+    let mut text =
+        nodes_of(metadata) + &changes_of(metadata) + &store_text_of(report) + &consent::render(&report.losses);
     let said = match (report.kept, keep) {
         (Some(node), _) => writeln!(
             text,
@@ -84,6 +108,29 @@ fn text_of(report: &Report, keep: Option<i32>) -> String {
     // Writing to a `String` cannot fail.
     let _ = said;
     text
+}
+
+fn store_text_of(report: &Report) -> String {
+    if let Some(problem) = &report.store_problem {
+        return format!("the topics in the remote store are unknown: {problem}\n");
+    }
+    let UnknownTopics { node, topics } = &report.stored;
+    if topics.is_empty() {
+        return String::new();
+    }
+
+    let mut table = Table::new(["topic", "id", "way back"]);
+    for topic in topics {
+        let (name, way_back) = match &topic.name {
+            Some(name) => (name.as_str(), "`thalweg topic restore`"),
+            None => ("-", "none, unless an earlier cut or backup has it; `thalweg log dump` reads its objects"),
+        };
+        table.row([name.to_owned(), uuid_text(topic.id.as_bytes()), way_back.to_owned()]);
+    }
+    format!(
+        "the remote store has topics that node {node} lacks, because they were deleted or created without it:\n{}",
+        table.render()
+    )
 }
 
 fn nodes_of(metadata: &MetadataReport) -> String {

@@ -1,6 +1,6 @@
 //! The admin API's requests for the remote store.
 
-use thalweg_messages::remote::{StoreReply, StoreRequest, StoreStatus};
+use thalweg_messages::remote::{StoreReply, StoreRequest, StoreStatus, UnknownTopics};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
@@ -15,6 +15,7 @@ pub(crate) const fn operation(request: &StoreRequest) -> Operation {
         | StoreRequest::Backups { .. }
         | StoreRequest::Cuts { .. }
         | StoreRequest::Stored { with_offsets: false, .. }
+        | StoreRequest::UnknownTopics { .. }
         | StoreRequest::Jobs => Operation::Describe,
         StoreRequest::Node(_) => Operation::ClusterAction,
         StoreRequest::Check
@@ -26,6 +27,24 @@ pub(crate) const fn operation(request: &StoreRequest) -> Operation {
 }
 
 pub(crate) async fn answer(context: &Context, request: StoreRequest) -> Result<StoreReply, Refused> {
+    if !matches!(request, StoreRequest::UnknownTopics { .. }) {
+        return ask_store(context, request).await;
+    }
+
+    // On a node that waits for the controller, only the cores have an image.
+    let image = context.core.image();
+    let folder = image.remote.owner;
+    if folder.is_none() {
+        return Ok(StoreReply::UnknownTopics(UnknownTopics::default()));
+    }
+    let mut reply = ask_store(context, StoreRequest::UnknownTopics { folder }).await?;
+    if let StoreReply::UnknownTopics(unknown) = &mut reply {
+        unknown.topics.retain(|topic| image.topic_by_id(topic.id).is_none());
+    }
+    Ok(reply)
+}
+
+async fn ask_store(context: &Context, request: StoreRequest) -> Result<StoreReply, Refused> {
     let core = &context.core;
     if matches!(request, StoreRequest::Node(_)) && !context.client.is_service_itself() {
         return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "only the cluster's nodes send this request"));
