@@ -13,6 +13,7 @@ use thalweg_model::limits::{
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::{join_all, sleep, within};
+use thalweg_replica::replication::forgetting::has_forgotten;
 use thalweg_replica::replication::screening;
 
 use crate::controller::recovery::{self, Lineage};
@@ -134,7 +135,28 @@ pub async fn keep_metadata(host: &impl ClusterHost, node: i32) -> Result<(), Str
 /// On the first core: forces a recovery from this node's metadata.
 pub async fn keep_metadata_here(host: &impl ClusterHost) -> Result<(), String> {
     host.node().old_peer.check_recovery(host.node().level(), Instant::now())?;
+    check_age(host).await?;
     recovery::keep_here(host).await
+}
+
+/// Peers take the kept node's files whatever their age. The replicas of a copy must therefore lose their votes first:
+/// with a stale peer they could elect a leader that overwrites acknowledged records.
+async fn check_age(host: &impl ClusterHost) -> Result<(), String> {
+    let replicas = host.replicas();
+    let Some(witness) = replicas.gate.witness().filter(|witness| witness.is_unchecked_copy()) else { return Ok(()) };
+    if replicas.is_reconciled() || has_forgotten(host, GROUP) || recovery::is_recovering(host) {
+        return Ok(());
+    }
+    if let Some(why) = recovery::report(host).await.refused {
+        return Err(why);
+    }
+
+    witness.assume_outdated();
+    Err(format!(
+        "node {} runs from copied files of unknown age, and now restarts to take the votes from its replicas: \
+         repeat this command",
+        replicas.node
+    ))
 }
 
 /// The leader and the generation of the metadata that `node` has, once it knows a leader after a recovery.

@@ -570,7 +570,50 @@ fn a_sole_voter_that_has_forgotten_does_not_outlive_the_metadata_of_its_peers() 
 }
 
 #[test]
+fn a_copy_that_is_kept_in_a_recovery_of_the_metadata_elects_no_stale_peer() {
+    let mut cluster = Cluster::start::<3>(options());
+    let older = scratch_dir();
+    let first = cluster.get(1).bootstrap().to_owned();
+    fill(&first, 3);
+    await_health(cluster.get(1));
+    await_memory_of(cluster.get(1), 2);
+    await_memory_of(cluster.get(1), 3);
+
+    cluster.node(3).stop();
+    cluster.node(1).stop();
+    copy(&cluster.get(1).data_dir(), older.path());
+    cluster.node(1).restart();
+    write(&first, "late");
+    cluster.node(1).kill9();
+    cluster.node(2).kill9();
+
+    copy(older.path(), &cluster.get(1).data_dir());
+    cluster.node(1).spawn();
+    eventually(|| try_operate(&first, "cluster recover --metadata --keep 1 --execute"));
+    assert!(cluster.get(1).log().contains("no majority has checked their age"));
+
+    cluster.node(3).spawn();
+    cluster.get(3).await_log("this node rejoined the cluster");
+    soon(|| try_operate(&first, "cluster recover").ok().filter(|text| text.contains("outdated")));
+
+    cluster.node(2).spawn();
+    cluster.await_ready();
+    await_health(cluster.get(1));
+    assert_values(&first, &["early", "late"]);
+}
+
+#[test]
 fn returning_nodes_do_not_undo_a_recovery_from_an_accepted_copy() {
+    recover_from_older_files(|node| drop(accept_loss(node)));
+}
+
+#[test]
+fn returning_nodes_do_not_undo_a_recovery_from_a_snapshot() {
+    // Without this file a node cannot tell a copy from a crash, as on a volume's snapshot.
+    recover_from_older_files(|node| fs::remove_file(node.data_dir().join("thalweg/peers")).unwrap());
+}
+
+fn recover_from_older_files(prepare: impl FnOnce(&Broker)) {
     let mut cluster = Cluster::start::<3>(options());
     let older = scratch_dir();
     let first = cluster.get(1).bootstrap().to_owned();
@@ -585,7 +628,7 @@ fn returning_nodes_do_not_undo_a_recovery_from_an_accepted_copy() {
 
     cluster.nodes.iter_mut().for_each(Broker::kill9);
     copy(older.path(), &cluster.get(1).data_dir());
-    accept_loss(cluster.get(1));
+    prepare(cluster.get(1));
     cluster.node(1).spawn();
     eventually(|| try_operate(&first, "cluster recover --metadata --keep 1 --execute"));
     for topic in TOPICS {

@@ -218,7 +218,7 @@ impl Inquiry {
         }
 
         let is_blank = !self.examination.is_partial && self.losses().count() == self.examination.cores.len();
-        let is_copy = self.is_copy() && !is_blank && !self.is_accepted;
+        let is_copy = self.is_copy() && !is_blank;
         let last_number = self.runs.as_ref().map_or(0, |runs| runs.current.number).max(self.examination.highest_run());
         let run = Run { number: last_number + 1, id: new.id, directory: new.directory, progress: 0 };
         let is_outdated = self.losses().any(|(_, finding)| matches!(finding, Finding::Outdated(_) | Finding::NoOwners));

@@ -47,7 +47,8 @@ struct Peers {
 
 impl Witness {
     pub(super) fn new(beginning: Beginning, memory: Memory, cores: usize) -> Self {
-        let peers = Peers { memory, confirming: BTreeSet::new(), is_unconfirmed_copy: beginning.is_copy };
+        let is_unconfirmed_copy = beginning.is_copy && !beginning.is_accepted;
+        let peers = Peers { memory, confirming: BTreeSet::new(), is_unconfirmed_copy };
         Self {
             beginning,
             sequences: (0..cores).map(|_| AtomicU64::new(0)).collect(),
@@ -78,6 +79,16 @@ impl Witness {
     /// An operator has continued the cluster from this peer's files, whatever their age.
     pub fn pardon(&self, node: NodeId) {
         self.peers().memory.pardon(node.0);
+    }
+
+    /// Whether this node has started from copied files, and has not waited for its peers to check their age.
+    pub fn is_unchecked_copy(&self) -> bool {
+        self.beginning.is_copy && self.beginning.is_accepted || self.peers().is_unconfirmed_copy
+    }
+
+    /// Restarts this node as if a peer had proven that its files are an older copy.
+    pub fn assume_outdated(&self) {
+        self.proof.get_or_init(|| "these files are a copy, and no majority has checked their age".to_owned());
     }
 
     /// A peer's proof that this node has forgotten.
