@@ -95,7 +95,11 @@ impl<W: Write> Writer<W> {
 
     pub(super) fn finish(self) -> io::Result<W> {
         match self {
-            Self::Fast(encoder) => encoder.finish().map_err(io::Error::other),
+            Self::Fast(mut encoder) => {
+                // Otherwise the header of a frame with one block gets the content size.
+                encoder.flush()?;
+                encoder.finish().map_err(io::Error::other)
+            }
             Self::High(encoder) => {
                 let (out, result) = encoder.finish();
                 result.map(|()| out)
