@@ -13,7 +13,7 @@ use thalweg_testkit::{Need, have, repository, scratch_dir};
 
 use crate::run;
 
-const JAVA: Need = Need::tool(&["javac", "-version"], "openjdk-17-jdk-headless");
+const JAVA: Need = Need::tool(&["javac", "-version"], "openjdk-25-jdk-headless");
 const MAVEN: Need = Need::tool(&["mvn", "-version"], "maven");
 
 /// Each valid version's stored and resolved text, and the kinds of the reasons against reading backward and forward.
@@ -97,7 +97,7 @@ fn ask_java(cases: &[Case]) -> Vec<Option<Answer>> {
     let (sources, scratch) = (repository().join("tests/schemas/avro_java"), scratch_dir());
     let [class_path, questions, answers] = ["path", "questions", "answers"].map(|name| scratch.path().join(name));
     let mut maven = Command::new("mvn");
-    maven.args(["-B", "-q", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"]);
+    maven.args(["-B", "-q", "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"]);
     run(maven.arg(format!("-Dmdep.outputFile={}", class_path.display())).current_dir(&sources)).unwrap();
 
     let line = |case: &Case| serde_json::json!([case.references, case.texts[0], case.texts[1]]).to_string() + "\n";

@@ -72,9 +72,9 @@ pub fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
 }
 
-/// A test program lies in `target/PROFILE/deps`.
+/// A test program lies in `target/PROFILE/build/PACKAGE/HASH/out`.
 fn profile_dir() -> PathBuf {
-    env::current_exe().unwrap().ancestors().nth(2).unwrap().to_owned()
+    env::current_exe().unwrap().ancestors().nth(5).unwrap().to_owned()
 }
 
 pub fn target_dir() -> PathBuf {

@@ -15,6 +15,7 @@ use crate::records::{batch, produce};
 use crate::wire::Client;
 
 const SEGMENT_BYTES: usize = 1 << 20;
+const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
 fn missing(directory: &Path) {
     fs::remove_dir_all(directory).unwrap();
@@ -22,7 +23,7 @@ fn missing(directory: &Path) {
 
 /// One bit of the first segment, within a record.
 fn rotten(directory: &Path) {
-    let file = directory.join("00000000000000000000.log");
+    let file = directory.join(FIRST_SEGMENT);
     let mut bytes = fs::read(&file).unwrap();
     bytes[SEGMENT_BYTES / 2] ^= 1;
     fs::write(&file, bytes).unwrap();
@@ -86,9 +87,15 @@ fn a_large_batch_reaches_a_follower_with_a_lower_limit_of_requests_and_is_repair
         }
     });
 
+    // Until the follower hears of the commit, the batch is only in its write-ahead log.
     let follower = cluster.node(2);
+    let directory = follower.data_dir().join("large-0");
+    eventually(|| match fs::metadata(directory.join(FIRST_SEGMENT)) {
+        Ok(file) if file.len() > 0 => Ok(()),
+        _ => Err("not flushed".to_owned()),
+    });
     follower.stop();
-    rotten(&follower.data_dir().join("large-0"));
+    rotten(&directory);
     follower.restart();
     await_repaired(follower, "large");
 }
