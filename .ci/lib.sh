@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 . .ci/passes.sh
 
 # With CI=true, a suite that cannot run fails instead of being skipped.
-# Nothing here may change a build: `cargo test` in a terminal shares its build with these scripts.
+# Cargo then builds without incremental state, so `cargo test` in a terminal shares that build only with CI=true.
 export CI=true CARGO_TERM_COLOR=never
 # With these, a test would rewrite its expectations, test another program, or do less.
 unset THALWEG_WRITE_DOCS THALWEG_WRITE_ANSWERS THALWEG_REWRITE RAFT_SCRIPTS_REWRITE THALWEG_TEST_BOOTSTRAP THALWEG_TEST_ACLS \

@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use thalweg_protocol::recode::{recode_request};
 use thalweg_protocol::known_versions;
 use thalweg_protocol::messages::ApiKey;
+use thalweg_protocol::recode::recode_request;
 use thalweg_protocol::request::check_body;
 
 fuzz_target!(|data: &[u8]| {
