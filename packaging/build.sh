@@ -126,7 +126,8 @@ pack_deb() {
   if ! is_static thalwegd; then
     # dpkg-shlibdeps insists on the folder of a source package.
     install -D /dev/null "$work/debian/control"
-    libraries=$(cd "$work" && dpkg-shlibdeps -O root/usr/bin/*)
+    # The package needs Debian's libraries, even if this host prefers those of another compiler.
+    libraries=$(cd "$work" && dpkg-shlibdeps -O "-l/lib/$machine-linux-gnu" root/usr/bin/*)
     depends="${libraries#*=}, $depends"
   fi
   sed -e "s/@VERSION@/$package_version-$revision/; s/@ARCHITECTURE@/$architecture/; s/@DEPENDS@/$depends/" \

@@ -20,6 +20,8 @@ HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parent.parent
 SITE = REPOSITORY / "target/manual"
 SUMMARY = Path("docs/SUMMARY.md")
+# The state of an unfinished issue, which is no part of the manual.
+STATUS = Path("docs/STATUS.md")
 ENTRY = re.compile(r"(?P<bullet> *- |)\[(?P<title>.+)\]\((?P<link>.+)\)")
 
 
@@ -58,7 +60,7 @@ class Book:
         self.add_page("\n---\n", title_of(SUMMARY), SUMMARY, read(SUMMARY))
 
         for page in pages_below(SUMMARY.parent):
-            if page not in self.pages:
+            if page not in self.pages and page != STATUS:
                 self.problems.append(f"{page} is not in {SUMMARY}")
 
     def add_entry(self, bullet: str, title: str, path: Path) -> None:
