@@ -3,6 +3,7 @@
 import base64
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import requests
@@ -165,6 +166,29 @@ def test_a_denial_also_stops_records_that_were_read_ahead(nodes, alice, topic):
         assert refusal(instance.poll()) == 40301
         nodes[0].kafka.store(topic, b"3")
         assert events.next("error")["error_code"] == 40301
+
+
+@pytest.mark.parametrize("polled", [0, 1], ids=["direct", "relayed"])
+def test_a_deleted_user_gets_no_later_record(nodes, keys, alice, topic, polled):
+    user = unique()
+    nodes[0].thalweg(f"acl grant {user} --topic {topic} --group test-* --operation read")
+    nodes[0].thalweg(f"user create {user}", given=PASSWORD)
+    apis = [over_tls(node, keys, auth=(user, PASSWORD)) for node in nodes]
+    eventually(lambda: all(api.get("/topics").ok for api in apis))
+    alice.fill(topic, ["before"])
+
+    with apis[0].instance(topic) as instance, ThreadPoolExecutor() as pool:
+        assert instance.values(1) == ["before"]
+        with apis[0].events(topic) as events:
+            waiting = pool.submit(instance.through(apis[polled]).poll)
+            # A poll that began after the deletion would be refused in any case.
+            time.sleep(1)
+            nodes[0].thalweg(f"user delete {user}")
+            eventually(lambda: all(user not in node.thalweg("user list") for node in nodes))
+
+            alice.fill(topic, ["after"])
+            assert events.next("error")["error_code"] == 40101
+            assert refusal(waiting.result()) == 40101
 
 
 def test_an_instance_has_the_groups_of_its_latest_token(nodes, keys, alice, topic):

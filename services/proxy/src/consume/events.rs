@@ -31,7 +31,7 @@ use crate::routes::{self, Kind};
 
 const MEDIA_TYPE: &str = "text/event-stream";
 const LAST_ID_HEADER: &str = "last-event-id";
-/// It keeps load balancers from closing a quiet stream. The login is checked as often.
+/// It keeps load balancers from closing a quiet stream. The login is checked as often, and before each page.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const POSITION_TEXT_BYTES_MAX: usize = 31;
 /// Up to this many partitions, an id is short in the form that a person can read.
@@ -264,6 +264,8 @@ impl Stream {
         }
 
         let lines = render::lines(&self.call, self.format, &page).await?;
+        self.call.check_login().await?;
+
         let count = lines.len();
         let form = self.id_form();
         let write = |writer: &mut EventWriter| {

@@ -119,6 +119,11 @@ async fn look(state: &mut State, room: Room) -> Result<Vec<Found>> {
 
 async fn deliver(call: &Call, state: &mut State, format: Format, mut page: Vec<Found>) -> Result<Reply> {
     let lines = render::lines(call, format, &page).await?;
+    // A relayed poll has no credentials. The relaying node checks them.
+    if call.wire.is_some() {
+        call.check_login().await?;
+    }
+
     page.truncate(lines.len());
     call.proxy.figures.delivered_records.add(lines.len() as u64);
     let body = [b"[".as_slice(), &lines.join(&b','), b"]"].concat();

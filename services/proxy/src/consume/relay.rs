@@ -156,6 +156,11 @@ impl Peers {
         let media_type = response.media_type.as_deref().and_then(Format::of_media_type).map(Format::media_type);
         let reply = Reply { media_type, page: response.page, ..Reply::bytes(response.body).status(response.status) };
 
+        // Only this node has the credentials. An offer that is not accepted moves no position.
+        if response.offer.is_some() {
+            call.check_login().await?;
+        }
+
         // After a failure the positions may have moved, so the client gets the records, at worst twice.
         if let Some(offer) = response.offer
             && matches!(self.send(node, name, Errand::Accept(offer)).await, Ok(Relayed::Absent))

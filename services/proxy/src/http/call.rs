@@ -109,7 +109,7 @@ impl Call {
             .because(format_args!("{} needs the right {operation:?} on {resource:?} {name}.", self.caller.principal)))
     }
 
-    /// A stream must end with its password or its token.
+    /// A stream or a waiting poll must end with its password or its token. The result is cached until the metadata changes.
     pub(crate) async fn check_login(&self) -> Result<()> {
         self.proxy.logins.authenticate(&self.head.headers, &self.caller).await?;
         Ok(())
