@@ -62,6 +62,15 @@ impl Core {
         handle: impl FnOnce(&mut S, ReplyTo<K>, Now) -> Effects<S>,
     ) -> Result<K::Body, ErrorCode> {
         let hosted = self.loaded_shard::<S>(group).await?;
+        self.ask_loaded(hosted, handle).await
+    }
+
+    /// Like [`Self::ask_shard`], for the result of [`Self::loaded_shard`]. No other task runs before `handle`.
+    pub(super) async fn ask_loaded<S: Kind, K: ReplyKind<Response = S::Response>>(
+        self,
+        hosted: Rc<Hosted<S>>,
+        handle: impl FnOnce(&mut S, ReplyTo<K>, Now) -> Effects<S>,
+    ) -> Result<K::Body, ErrorCode> {
         let (token, answer) = hosted.expect();
         let effects = handle(&mut hosted.shard.borrow_mut(), token, self.now());
         self.act_on(&hosted, effects);

@@ -42,7 +42,7 @@ impl Core {
             named.iter().map(|(topic, index)| transaction_routes::partition(topic, *index)).collect();
         let codes = if add {
             let code =
-                transaction_routes::add_partitions(self, &id, producer, partitions, TransactionVersion::V2).await;
+                transaction_routes::add_partitions(self, &id, producer, partitions, TransactionVersion::V2, None).await;
             vec![code; count]
         } else {
             transaction_routes::verify_partitions(self, &id, producer, partitions).await

@@ -42,6 +42,34 @@ where
     on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
 }
 
+/// Like [`ask`], for a producer's request. `connected_at` is the opening of its connection, if it keeps its epoch.
+///
+/// Fails with [`SUPERSEDED`] if the producer may have given that connection up. The check and `handle` are one step,
+/// because the next transaction could begin between two.
+pub async fn ask_if_admitted<K, F>(
+    core: &Core,
+    id: &str,
+    producer: Producer,
+    connected_at: Option<Instant>,
+    handle: F,
+) -> Result<K::Body, ErrorCode>
+where
+    K: ReplyKind<Response = Response>,
+    F: FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect> + Send + 'static,
+{
+    let Some(connected_at) = connected_at else { return ask(core, id, handle).await };
+    let of = id.to_owned();
+    let admit_and_ask = move |core: Core, shard: GroupId| async move {
+        let hosted = core.loaded_shard::<TransactionShard>(shard).await?;
+        let is_newest = hosted.shard.borrow_mut().admit_connection(&of, producer, connected_at)?;
+        if !is_newest {
+            return Err(SUPERSEDED);
+        }
+        core.ask_loaded(hosted, handle).await
+    };
+    on_owner(core, id, admit_and_ask).await
+}
+
 /// Notes a producer's connection at its coordinator. Fails with [`SUPERSEDED`] if the producer has used a newer one.
 /// Otherwise returns when the coordinator took over from an earlier one.
 pub async fn admit_connection(
@@ -83,19 +111,22 @@ where
 }
 
 /// Adds partitions to the transaction. After an error some may be in it, and only get a needless marker.
+/// Each step checks `connected_at`, as in [`ask_if_admitted`].
 pub async fn add_partitions(
     core: &Core,
     id: &str,
     producer: Producer,
     partitions: Vec<TopicPartition>,
     version: TransactionVersion,
+    connected_at: Option<Instant>,
 ) -> ErrorCode {
     let mut partitions = partitions.into_iter();
     loop {
         let of = id.to_owned();
         let some: Vec<_> = partitions.by_ref().take(PARTITIONS_PER_STEP_MAX).collect();
-        let asked =
-            ask(core, id, move |shard, token, now| shard.add_partitions(&of, producer, &some, version, token, now));
+        let asked = ask_if_admitted(core, id, producer, connected_at, move |shard, token, now| {
+            shard.add_partitions(&of, producer, &some, version, token, now)
+        });
         let (Ok(code) | Err(code)) = asked.await;
         if code != ErrorCode::None || partitions.len() == 0 {
             return code;

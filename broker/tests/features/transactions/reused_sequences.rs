@@ -7,8 +7,8 @@ use thalweg_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use thalweg_protocol::messages::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, FindCoordinatorRequest, ProduceRequest, TopicName,
-    TxnOffsetCommitRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, FindCoordinatorRequest,
+    ProduceRequest, TopicName, TxnOffsetCommitRequest,
 };
 use thalweg_protocol::{ErrorCode, TimestampMs};
 use thalweg_testkit::{Broker, Options, await_output, eventually, operate};
@@ -136,6 +136,39 @@ fn a_delayed_addition_does_not_join_the_next_transaction() {
         .with_group_id(text(GROUP).into());
     assert!(!old.try_ask(3, &request).is_ok_and(|response| response.error_code == 0));
     assert_closes(&mut old);
+}
+
+fn topics_in_transaction(producer: &mut Transactor) -> usize {
+    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![producer.id.clone()]);
+    producer.client.ask(0, &request).transaction_states[0].topics.len()
+}
+
+/// A long list takes many steps of the coordinator, so the producer's newer connection can come between them.
+#[test]
+fn a_request_changes_nothing_once_its_connection_has_a_successor() {
+    let (broker, mut producer) = start("CreateTime");
+    operate(broker.bootstrap(), "topic create late -p 1");
+    // The first AddOffsetsToTxn is slow, because it creates a topic.
+    add_group(&mut producer);
+    let mut old = std::mem::replace(&mut producer.client, connect(&broker));
+
+    let first = AddPartitionsToTxnTopic::default().with_name(TopicName(text(TOPIC))).with_partitions(vec![0; 90_000]);
+    let last = AddPartitionsToTxnTopic::default().with_name(TopicName(text("late"))).with_partitions(vec![0]);
+    let request = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(producer.id.clone())
+        .with_v3_and_below_producer_id(producer.producer_id.0.into())
+        .with_v3_and_below_producer_epoch(producer.epoch.0)
+        .with_v3_and_below_topics(vec![first, last]);
+    assert!(old.request(3, &request));
+    let began = std::time::Instant::now();
+    while topics_in_transaction(&mut producer) < 2 {
+        assert!(began.elapsed() < PATIENCE, "the first step has not run");
+    }
+
+    begin(&mut producer);
+    let topics = topics_in_transaction(&mut producer);
+    assert!(!matches!(old.reply_of_any_size(PATIENCE), Reply::Silence));
+    assert_eq!(topics_in_transaction(&mut producer), topics);
 }
 
 #[test]

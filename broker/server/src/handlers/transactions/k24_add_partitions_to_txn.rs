@@ -124,6 +124,8 @@ async fn ask(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> 
     {
         return vec![code; count];
     }
-    let code = transaction_routes::add_partitions(&context.core, id, producer, wanted, version).await;
+    let connected_at = super::delayed::connected_at(context, version);
+    let code = transaction_routes::add_partitions(&context.core, id, producer, wanted, version, connected_at).await;
+    let code = super::delayed::close_if_superseded(context, code);
     vec![transactions::fenced_as_known(code, context.version >= 2); count]
 }

@@ -45,5 +45,8 @@ async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> ErrorCode {
     if let Err(code) = super::delayed::refuse(context, ApiKey::AddOffsetsToTxn, id, producer).await {
         return code;
     }
-    transaction_routes::add_partitions(&context.core, id, producer, vec![partition], TransactionVersion::V0).await
+    let version = TransactionVersion::V0;
+    let connected_at = super::delayed::connected_at(context, version);
+    let added = transaction_routes::add_partitions(&context.core, id, producer, vec![partition], version, connected_at);
+    super::delayed::close_if_superseded(context, added.await)
 }

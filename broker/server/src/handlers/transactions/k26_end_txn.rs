@@ -45,11 +45,13 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
         super::delayed::refuse(context, ApiKey::EndTxn, id, producer).await?;
     }
     let of = id.to_owned();
-    let asked = transaction_routes::ask(&context.core, id, move |shard, token, now| {
-        shard.end(&of, producer, commit, version, token, now)
-    });
+    let connected_at = super::delayed::connected_at(context, version);
+    let asked =
+        transaction_routes::ask_if_admitted(&context.core, id, producer, connected_at, move |shard, token, now| {
+            shard.end(&of, producer, commit, version, token, now)
+        });
     let may_have_moved = !commit && version == TransactionVersion::V2 && context.core.image().has_had_links();
-    match asked.await? {
+    match asked.await.map_err(|code| super::delayed::close_if_superseded(context, code))? {
         // A promotion has aborted its transaction. The coordinator fences it if another producer has taken its name.
         Err(ErrorCode::InvalidProducerIdMapping) if may_have_moved => {
             let (of, timeout_ms) =

@@ -72,7 +72,8 @@ async fn ask_coordinator(
     let producer = Producer { id: ProducerId(producer_id), epoch: ProducerEpoch(producer_epoch) };
     let partitions: Vec<_> = partitions.iter().map(|(topic, index)| partition(topic, *index)).collect();
     if add {
-        let code = add_partitions(&context.core, transactional_id, producer, partitions, TransactionVersion::V2).await;
+        let code =
+            add_partitions(&context.core, transactional_id, producer, partitions, TransactionVersion::V2, None).await;
         vec![code; count]
     } else {
         verify_partitions(&context.core, transactional_id, producer, partitions).await
