@@ -23,7 +23,7 @@ impl Partition {
     /// Notes the connection of a transactional batch or offset commit.
     ///
     /// # Errors
-    /// [`SUPERSEDED`], if the request may belong to an aborted transaction.
+    /// [`SUPERSEDED`], if the request may belong to an aborted transaction, or an offset commit to a committed one.
     pub fn admit_connection(
         &mut self,
         producer: ProducerId,

@@ -217,7 +217,8 @@ impl Partition {
             |origin: &Arc<Origin>| Some((origin.seed, KafkaOffset(*origin.ends.get(self.index() as usize)?)));
         (self.origin, self.is_attached) = (topic.origin.as_ref().and_then(restored), true);
         self.forks.last = info.forks.last().copied();
-        let log_config = self.held_for_link(settings::log_config(&self.config));
+        let mut log_config = self.held_for_link(settings::log_config(&self.config));
+        log_config.notes_commits = matches!(OwnTopic::of(topic), Some(OwnTopic::Offsets));
         self.log.borrow_mut().set_config(log_config);
         self.adopt_leadership(info);
         self.replicas.clone_from(&info.replicas);

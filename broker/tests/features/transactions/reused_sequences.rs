@@ -303,3 +303,35 @@ fn a_delayed_offset_does_not_replace_that_of_the_next_transaction() {
     assert!(old.try_ask(3, &FindCoordinatorRequest::default()).is_err(), "the connection is closed");
     assert!(commit_offset(&producer, &mut new, 11));
 }
+
+#[test]
+fn a_delayed_offset_of_a_committed_transaction_does_not_replace_that_of_the_next() {
+    let (broker, mut producer) = start("CreateTime");
+    let mut old = connect(&broker);
+    // The second round's connection is from after the first commit.
+    for offset in [10, 20] {
+        add_group(&mut producer);
+        assert!(commit_offset(&producer, &mut old, offset));
+        end(&mut producer, true);
+        add_group(&mut producer);
+
+        let mut new = connect(&broker);
+        assert!(commit_offset(&producer, &mut new, offset + 1));
+        assert!(!commit_offset(&producer, &mut old, offset));
+        assert_closes(&mut old);
+        old = new;
+    }
+}
+
+#[test]
+fn a_commit_closes_no_connection_for_records() {
+    let (broker, mut producer) = start("CreateTime");
+    let [mut old, mut new] = [connect(&broker), connect(&broker)];
+    begin(&mut producer);
+    assert_eq!(send(&producer, &mut old, 0, "first"), STORED);
+    end(&mut producer, true);
+
+    begin(&mut producer);
+    assert_eq!(send(&producer, &mut new, 1, "second"), STORED);
+    assert_eq!(send(&producer, &mut old, 2, "third"), STORED);
+}
