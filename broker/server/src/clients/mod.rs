@@ -2,7 +2,6 @@
 
 pub mod fetch;
 mod grant;
-mod liveness;
 mod origin;
 pub(crate) mod placement;
 pub mod share_sessions;
@@ -25,7 +24,6 @@ use thalweg_protocol::StrBytes;
 use thalweg_reactor::Signal;
 
 use self::grant::Grant;
-use self::liveness::Liveness;
 use self::placement::Placement;
 use crate::clients::share_sessions::Member;
 use crate::metrics::ClientUsage;
@@ -67,7 +65,6 @@ pub struct Client {
     pub(crate) opened: Instant,
     /// The version of the metadata with which a request has last checked the login.
     pub(crate) reviewed_version: Cell<u64>,
-    pub(crate) liveness: Cell<Liveness>,
     /// The first client id after authentication, cut to [`CLIENT_ID_KEPT_CHARS`].
     client_id: OnceCell<Box<str>>,
     /// When the last complete request arrived or the last response was sent.
@@ -143,7 +140,6 @@ impl Connections {
             origin,
             opened: carried_state.opened,
             reviewed_version: Cell::new(0),
-            liveness: Cell::new(Liveness::new(carried_state.opened)),
             client_id: carried_state.client_id,
             active: Cell::new(Instant::now()),
             principal: RefCell::new(carried_state.principal),

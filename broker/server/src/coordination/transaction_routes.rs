@@ -61,6 +61,13 @@ where
     let of = id.to_owned();
     let admit_and_ask = move |core: Core, shard: GroupId| async move {
         let hosted = core.loaded_shard::<TransactionShard>(shard).await?;
+
+        // A new coordinator cannot know whether the producer has used a newer connection at an earlier one.
+        let elected_at = core.with_partition(shard, |partition| partition.succeeded_at()).flatten();
+        if elected_at.is_some_and(|elected_at| connected_at < elected_at) {
+            return Err(SUPERSEDED);
+        }
+
         let is_newest = hosted.shard.borrow_mut().admit_connection(&of, producer, connected_at)?;
         if !is_newest {
             return Err(SUPERSEDED);
@@ -68,25 +75,6 @@ where
         core.ask_loaded(hosted, handle).await
     };
     on_owner(core, id, admit_and_ask).await
-}
-
-/// Notes a producer's connection at its coordinator. Fails with [`SUPERSEDED`] if the producer has used a newer one.
-/// Otherwise returns when the coordinator took over from an earlier one.
-pub async fn admit_connection(
-    core: &Core,
-    id: &str,
-    producer: Producer,
-    connected_at: Instant,
-) -> Result<Option<Instant>, ErrorCode> {
-    let of = id.to_owned();
-    let admit = move |core: Core, shard| async move {
-        let hosted = core.coordination.transactions.get(shard).ok_or(ErrorCode::NotCoordinator)?;
-        if !hosted.shard.borrow_mut().admit_connection(&of, producer, connected_at)? {
-            return Err(SUPERSEDED);
-        }
-        Ok(core.with_partition(shard, |partition| partition.succeeded_at()).flatten())
-    };
-    on_owner(core, id, admit).await
 }
 
 /// Runs `ask` on the core that owns a transactional id's shard.

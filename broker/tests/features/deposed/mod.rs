@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
-    AddOffsetsToTxnRequest, ApiVersionsRequest, ConsumerGroupHeartbeatRequest, EndTxnRequest, FindCoordinatorRequest,
-    GroupId, InitProducerIdRequest, ProducerId, TopicName, TransactionalId,
+    AddOffsetsToTxnRequest, ApiVersionsRequest, ConsumerGroupHeartbeatRequest, DescribeTransactionsRequest,
+    EndTxnRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest, ProducerId, TopicName, TransactionalId,
 };
 use thalweg_testkit::{Broker, Cluster, Options, Signal};
 
-use crate::wire::{Client, PATIENCE};
+use crate::wire::{Client, PATIENCE, Reply};
 
 const KEY: StrBytes = StrBytes::from_static_str("paused");
 const GROUP: i8 = 0;
@@ -89,10 +89,47 @@ fn a_commit_is_not_refused_for_a_transaction_that_began_at_the_successor() {
         .with_producer_epoch(commit.producer_epoch)
         .with_group_id(GroupId(KEY));
     at_coordinator(&cluster, GROUP, old, |_| true);
-    at_coordinator(&cluster, TRANSACTION, old, |client| client.ask(3, &add).error_code == 0);
+    at_coordinator(&cluster, TRANSACTION, old, |client| {
+        client.try_ask(3, &add).is_ok_and(|answer| answer.error_code == 0)
+    });
     let answer = resume_alone(&cluster, old, || client.response::<EndTxnRequest>(5, PATIENCE).unwrap());
     assert_eq!(answer.error_code, ErrorCode::NotCoordinator.code());
     at_coordinator(&cluster, TRANSACTION, 0, |client| client.ask(5, &commit).error_code == 0);
+}
+
+/// With `socket.max.fails=0`, librdkafka repeats a request on the same connection, so both can be delayed.
+#[test]
+fn delayed_aborts_on_a_connection_from_before_an_election_end_no_transaction() {
+    let cluster = start();
+    let (_, commit) = init(&cluster);
+    let add = AddOffsetsToTxnRequest::default()
+        .with_transactional_id(TransactionalId(KEY))
+        .with_producer_id(commit.producer_id)
+        .with_producer_epoch(commit.producer_epoch)
+        .with_group_id(GroupId(KEY));
+    let adds = |client: &mut Client| client.try_ask(3, &add).is_ok_and(|answer| answer.error_code == 0);
+    let old = at_coordinator(&cluster, TRANSACTION, 0, adds);
+    let mut earlier = [1, 2, 3].map(|node| Client::connect(cluster.get(node).bootstrap()));
+    for client in &mut earlier {
+        client.ask(0, &ApiVersionsRequest::default());
+    }
+
+    // A description tells the successor of no connection.
+    cluster.get(old).pause();
+    let describe = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(KEY)]);
+    let describes = |client: &mut Client| client.ask(0, &describe).transaction_states[0].error_code == 0;
+    let successor = at_coordinator(&cluster, TRANSACTION, old, describes);
+
+    let delayed = &mut earlier[successor as usize - 1];
+    let abort = commit.clone().with_committed(false);
+    for _ in 0..2 {
+        assert!(!delayed.try_ask(3, &abort).is_ok_and(|answer| answer.error_code == 0));
+    }
+    assert!(matches!(delayed.reply(PATIENCE), Reply::Closed));
+
+    let commits = |client: &mut Client| client.try_ask(3, &commit).is_ok_and(|answer| answer.error_code == 0);
+    at_coordinator(&cluster, TRANSACTION, old, commits);
+    cluster.get(old).signal(Signal::Continue);
 }
 
 /// The coordinator cannot tell whether it has a successor.

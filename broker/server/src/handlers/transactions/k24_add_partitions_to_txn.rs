@@ -17,7 +17,7 @@ use thalweg_protocol::messages::add_partitions_to_txn_request::{
 use thalweg_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
-use thalweg_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ApiKey, TopicName};
+use thalweg_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, TopicName};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 use thalweg_reactor::join_bounded;
 
@@ -119,11 +119,6 @@ async fn ask(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> 
     }
     let version = if context.version < 4 { TransactionVersion::V0 } else { TransactionVersion::V2 };
     let count = wanted.len();
-    if version == TransactionVersion::V0
-        && let Err(code) = super::delayed::refuse(context, ApiKey::AddPartitionsToTxn, id, producer).await
-    {
-        return vec![code; count];
-    }
     let connected_at = super::delayed::connected_at(context, version);
     let code = transaction_routes::add_partitions(&context.core, id, producer, wanted, version, connected_at).await;
     let code = super::delayed::close_if_superseded(context, code);

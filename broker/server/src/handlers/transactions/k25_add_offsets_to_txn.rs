@@ -11,7 +11,7 @@ use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::transaction::{Producer, TopicPartition, TransactionVersion};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, ApiKey};
+use thalweg_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, VersionRange};
 
 use crate::coordination::{locate, transaction_routes};
@@ -42,9 +42,6 @@ async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> ErrorCode {
     let producer = Producer { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
     let partition = TopicPartition { topic: StrBytes::from_static_str(OFFSETS_TOPIC), index };
     let id = request.transactional_id.0.as_str();
-    if let Err(code) = super::delayed::refuse(context, ApiKey::AddOffsetsToTxn, id, producer).await {
-        return code;
-    }
     let version = TransactionVersion::V0;
     let connected_at = super::delayed::connected_at(context, version);
     let added = transaction_routes::add_partitions(&context.core, id, producer, vec![partition], version, connected_at);

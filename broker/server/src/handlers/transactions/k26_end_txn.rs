@@ -9,7 +9,7 @@
 use thalweg_coordinator::transaction::{Producer, TransactionVersion};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::{ApiKey, EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
+use thalweg_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 
 use crate::coordination::transaction_routes;
@@ -41,9 +41,6 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
     let version = if context.version > 4 { TransactionVersion::V2 } else { TransactionVersion::V0 };
     let producer = Producer { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
     let (id, commit) = (request.transactional_id.0.as_str(), request.committed);
-    if version != TransactionVersion::V2 {
-        super::delayed::refuse(context, ApiKey::EndTxn, id, producer).await?;
-    }
     let of = id.to_owned();
     let connected_at = super::delayed::connected_at(context, version);
     let asked =
