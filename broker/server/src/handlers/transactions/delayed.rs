@@ -3,27 +3,22 @@
 
 use std::time::Instant;
 
-use thalweg_coordinator::transaction::Producer;
+use thalweg_coordinator::transaction::TransactionVersion;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::ApiKey;
 use thalweg_replica::partition::SUPERSEDED;
 
-use crate::coordination::transaction_routes;
 use crate::request::Context;
 
-/// Closes a connection that has a successor. A request that may have been meant for an earlier coordinator gets an
-/// error that clients retry at once.
-pub(super) async fn refuse(context: &Context, api: ApiKey, id: &str, producer: Producer) -> Result<(), ErrorCode> {
-    let client = &context.client;
-    let admitted = transaction_routes::admit_connection(&context.core, id, producer, client.opened).await;
-    if admitted == Err(SUPERSEDED) {
-        client.abort.abort();
-        return Err(ErrorCode::CoordinatorNotAvailable);
-    }
-    let Some(elected_at) = admitted? else { return Ok(()) };
+/// The opening of the request's connection, if the coordinator must check it. With transactions V2 the epoch suffices.
+pub(super) fn connected_at(context: &Context, version: TransactionVersion) -> Option<Instant> {
+    (version != TransactionVersion::V2).then_some(context.client.opened)
+}
 
-    let mut liveness = client.liveness.get();
-    let is_recent = liveness.is_sent_after(api, elected_at, Instant::now());
-    client.liveness.set(liveness);
-    if is_recent { Ok(()) } else { Err(ErrorCode::ConcurrentTransactions) }
+/// Closes the connection if the coordinator has refused it. Returns the code for the client.
+pub(super) fn close_if_superseded(context: &Context, code: ErrorCode) -> ErrorCode {
+    if code != SUPERSEDED {
+        return code;
+    }
+    context.client.abort.abort();
+    ErrorCode::CoordinatorNotAvailable
 }

@@ -9,7 +9,7 @@
 use thalweg_coordinator::transaction::{Producer, TransactionVersion};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::{ApiKey, EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
+use thalweg_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 
 use crate::coordination::transaction_routes;
@@ -41,15 +41,14 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
     let version = if context.version > 4 { TransactionVersion::V2 } else { TransactionVersion::V0 };
     let producer = Producer { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
     let (id, commit) = (request.transactional_id.0.as_str(), request.committed);
-    if version != TransactionVersion::V2 {
-        super::delayed::refuse(context, ApiKey::EndTxn, id, producer).await?;
-    }
     let of = id.to_owned();
-    let asked = transaction_routes::ask(&context.core, id, move |shard, token, now| {
-        shard.end(&of, producer, commit, version, token, now)
-    });
+    let connected_at = super::delayed::connected_at(context, version);
+    let asked =
+        transaction_routes::ask_if_admitted(&context.core, id, producer, connected_at, move |shard, token, now| {
+            shard.end(&of, producer, commit, version, token, now)
+        });
     let may_have_moved = !commit && version == TransactionVersion::V2 && context.core.image().has_had_links();
-    match asked.await? {
+    match asked.await.map_err(|code| super::delayed::close_if_superseded(context, code))? {
         // A promotion has aborted its transaction. The coordinator fences it if another producer has taken its name.
         Err(ErrorCode::InvalidProducerIdMapping) if may_have_moved => {
             let (of, timeout_ms) =
