@@ -23,10 +23,7 @@ impl<'a> Fencing<'a> {
     pub(super) async fn plan(site: &impl Site, switching: &Switching<'a>, is_rehearsal: bool) -> Self {
         let view = switching.view;
         let may_repeat = !is_rehearsal && view.link.state != LinkState::Turned;
-        let is_repeated = |seen: &Seen<'_>| {
-            let is_open = matches!(seen.mirror.source_fence, None | Some(SourceFence::Withheld));
-            may_repeat && seen.topic.is_failed_over() && seen.topic.fence.is_none() && is_open
-        };
+        let is_repeated = |seen: &Seen<'_>| may_repeat && seen.topic.has_left_source_open();
         let mut leaving = switching.selected.clone();
         leaving.retain(|seen| is_unswitched(seen) || is_repeated(seen));
 

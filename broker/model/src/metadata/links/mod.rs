@@ -330,6 +330,13 @@ impl Topic {
         }
     }
 
+    /// Whether the topic was failed over, and its link will not fence the source, which may therefore be in production.
+    /// That holds for a rehearsal, for a failover below cluster level 7, and for a withheld fence.
+    pub fn has_left_source_open(&self) -> bool {
+        let source_fence = self.mirror.as_ref().and_then(|mirror| mirror.source_fence);
+        self.is_failed_over() && self.fence.is_none() && matches!(source_fence, None | Some(SourceFence::Withheld))
+    }
+
     /// Whether a link would bring back the records that a partition loses at its end.
     pub(super) fn copies_its_source(&self) -> bool {
         self.mirror.as_ref().is_some_and(|mirror| mirror.stage.is_copying())
