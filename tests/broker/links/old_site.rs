@@ -62,6 +62,23 @@ fn a_source_that_serves_is_fenced_only_with_consent() {
 }
 
 #[test]
+fn a_promotion_is_refused_while_one_of_its_topics_is_in_a_rehearsal() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal --topics orders");
+    east.write("orders", &numbers(5..8));
+
+    west.refuses("link promote east --force", "`orders` was failed over");
+    east.write("other", &numbers(0..1));
+
+    west.run("link follow east --force");
+    west.await_equal(&east, "orders", 0);
+    west.run("link promote east --quiet 0s");
+    assert_eq!(west.read("orders", 0), numbers(0..8));
+}
+
+#[test]
 fn a_second_standby_is_told_that_the_first_has_taken_over() {
     let ((_east, east), (_west, west), (_north, north)) = (one(), one(), one());
     mirrored(&east, &west);

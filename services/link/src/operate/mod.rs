@@ -177,6 +177,12 @@ async fn switch(site: &impl Site, request: &Switch) -> Result<SwitchPlan> {
         return Err(Refusal::Returning(seen.status.name.clone()).into());
     }
 
+    // A promotion promises all the source's records, and one site that writes.
+    if matches!(request.kind, SwitchKind::Promotion { .. })
+        && let Some(seen) = selected.iter().find(|seen| seen.topic.has_left_source_open())
+    {
+        return Err(Refusal::FailedOver(seen.status.name.clone()).into());
+    }
     check_repetition(&selected, request.kind)?;
 
     let switching = Switching { request, view: &view, selection, selected };

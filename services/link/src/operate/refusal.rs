@@ -62,7 +62,8 @@ pub(crate) enum Refusal {
     )]
     Fenced(String),
     #[error(
-        "`{0}` was failed over, so its source is not fenced and may have more; `thalweg link follow` mirrors it again"
+        "`{0}` was failed over, so its source is not fenced and may have more; `thalweg link follow` mirrors it again, \
+         and --topics leaves it out"
     )]
     FailedOver(String),
     #[error("`{0}` was failed over without --rehearsal, which fences its source; `thalweg link follow` undoes that")]
