@@ -28,7 +28,7 @@ pub enum LossKind {
     SplitTransactions,
     /// A setting or a rule cannot be read, or would not hold in this cluster.
     UnknownSettings,
-    /// A failover would stop a source that still serves, or take writes beside it.
+    /// A failover or a failback would stop a source that still serves, or take writes beside it.
     LiveSource,
     /// An open transaction would be aborted, although its producer may count on its commit.
     OpenTransactions,

@@ -97,7 +97,7 @@ fn a_failback_costs_no_follower_its_log_if_only_the_followers_have_compacted() {
     });
     becomes(Some(vec![1]), || east.leaders("table"));
 
-    west.run("link failback east");
+    west.run("link failback east --accept live-source");
     east.await_equal(&west, "table", 0);
     assert_eq!(east.read("table", 0), shared);
     for node in 1..=3 {

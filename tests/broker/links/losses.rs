@@ -70,11 +70,11 @@ fn a_failback_deletes_no_record_that_the_old_site_would_keep() {
     west.run("topic trim orders --before 3");
 
     west.says("link failback east --dry-run", "removed-records");
-    west.refuses("link failback east", "(3 records); `--accept removed-records`");
+    west.refuses("link failback east --accept live-source", "(3 records); `--accept removed-records`");
     east.refuses("link status east", "there is no link");
     assert_eq!(east.read("orders", 0), numbers(0..5));
 
-    west.run("link failback east --accept removed-records");
+    west.run("link failback east --accept live-source,removed-records");
     becomes(Some((3, 5)), || east.bounds("orders", 0));
 }
 
@@ -115,7 +115,7 @@ fn an_old_site_that_ignores_the_log_start_takes_no_shorter_retention() {
     west.run("topic alter orders --set retention.ms=11111 --set retention.bytes=22222 --set max.message.bytes=33333");
 
     west.run("link alter east --ignore log-start");
-    west.run("link failback east");
+    west.run("link failback east --accept live-source");
     let described = east.says("topic describe orders", "33333");
     assert!(!described.contains("11111") && !described.contains("22222"), "{described}");
 }
@@ -169,7 +169,7 @@ fn a_mirror_has_its_sources_pause_of_retention() {
     west.run("link failover east --rehearsal");
     assert!(paused(&west).contains("orders"));
     west.run("topic trim orders --before 3");
-    west.refuses("link failback east", "(3 records); `--accept removed-records`");
+    west.refuses("link failback east --accept live-source", "(3 records); `--accept removed-records`");
 }
 
 #[test]

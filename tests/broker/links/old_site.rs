@@ -43,6 +43,24 @@ fn the_old_site_is_fenced_once_when_it_returns() {
 }
 
 #[test]
+fn a_failback_after_a_rehearsal_rewinds_production_only_with_consent() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal");
+    west.write("orders", &numbers(100..101));
+    east.write("orders", &numbers(5..8));
+
+    assert!(west.run("link failback east --dry-run").contains("live-source"));
+    west.refuses("link failback east", "`--accept live-source`");
+    east.write("orders", &numbers(8..9));
+    assert_eq!(east.read("orders", 0), numbers(0..9));
+
+    west.run("link failback east --accept live-source");
+    east.await_equal(&west, "orders", 0);
+    west.run("link failback east");
+}
+
+#[test]
 fn a_source_that_serves_is_fenced_only_with_consent() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);

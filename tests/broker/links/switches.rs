@@ -174,7 +174,7 @@ fn a_failback_aborts_offsets_of_removed_records_and_keeps_the_old_sites_settings
     east.write("orders", &numbers(5..10));
     let filter = east.transactional("filter");
     filter.begin_transaction().and_then(|()| east.commit_in(&filter, "filters", "orders", 10)).unwrap();
-    west.run("link failback east");
+    west.run("link failback east --accept live-source");
     assert!(filter.commit_transaction(PATIENCE).is_err());
     assert!(!east.says("topic describe orders", "333333333").contains("222222222"));
 }
@@ -256,8 +256,8 @@ fn of_a_failback_and_a_follow_at_the_same_moment_one_is_refused() {
 
     let [failback, follow] = std::thread::scope(|scope| {
         let west = &west;
-        let commands =
-            ["link failback east", "link follow east --force"].map(|line| scope.spawn(move || west.try_run(line)));
+        let commands = ["link failback east --accept live-source", "link follow east --force"]
+            .map(|line| scope.spawn(move || west.try_run(line)));
         commands.map(|command| command.join().unwrap())
     });
     assert!(failback.is_err() || follow.is_err(), "{failback:?} {follow:?}");

@@ -296,7 +296,7 @@ fn a_failback_does_without_a_group_coordinator_and_moves_its_groups_later() {
 
     let coordinator = eventually(|| east.leaders("__consumer_offsets").ok_or("no leader".to_owned()))[0];
     cluster.node(coordinator).stop();
-    eventually(|| west.try_run("link failback east"));
+    eventually(|| west.try_run("link failback east --accept live-source"));
     east.await_equal(&west, "orders", 0);
 
     cluster.node(coordinator).restart();

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use thalweg_messages::link::{LinkReply, LinkSpec, LinkState, Login, Plan, RemoteRequest, Roles, SharedTopic, Stage};
-use thalweg_messages::loss::Consent;
+use thalweg_messages::loss::{Consent, LossKind, Losses};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Topic, is_mirrorable};
 use thalweg_model::selection::Selection;
 
 use super::announce::announce;
 use super::define::{check_free, creation, forget, probe};
+use super::losses::of_topic;
 use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
 use crate::lead::entries::{self, Baseline};
@@ -54,6 +55,11 @@ pub(super) async fn fail_back(
         }
     }
 
+    let live_sources = live_sources(&image, &link);
+    if !is_dry {
+        live_sources.check(&accept).map_err(Refusal::Losses)?;
+    }
+
     // A fence that arrives during the request would count as another cluster's switch. The failback itself needs none.
     if !is_dry {
         let _ = fence_old_site(site, &source, &link).await;
@@ -63,11 +69,26 @@ pub(super) async fn fail_back(
     let shared_entries = entries::load(site, link.id).await?.keys();
     let request =
         RemoteRequest::Return { spec, login, cluster: site.cluster_id(), topics, shared_entries, accept, is_dry };
-    let reply = remote::ask(&source, request).await.map_err(of_old_site)?;
+    let mut reply = remote::ask(&source, request).await.map_err(of_old_site)?;
+    if let LinkReply::Plan(plan) = &mut reply {
+        plan.losses.extend(live_sources);
+    }
     if !is_dry {
         site.submit(vec![LinkChange::SetState { link: name.to_owned(), state: LinkState::Turned }.into()]).await?;
     }
     Ok(reply)
+}
+
+/// The topics whose old site may be in production. That site cannot tell a rehearsal from a failover.
+fn live_sources(image: &ClusterImage, link: &Link) -> Losses {
+    if link.state == LinkState::Turned {
+        return Losses::default();
+    }
+
+    let detail = "its failover has left the source alone, as a rehearsal does, and a failback would rewind that source and \
+                  stop its writes; `thalweg link follow` ends a rehearsal";
+    let open = image.mirrors(&link.spec.name).filter(|(topic, _)| topic.has_left_source_open());
+    open.map(|(topic, _)| of_topic(LossKind::LiveSource, &topic.name, detail)).collect()
 }
 
 fn shared_topics(image: &ClusterImage, link: &Link) -> Result<Vec<SharedTopic>, Refusal> {
