@@ -131,6 +131,23 @@ fn a_promoted_topic_that_is_deleted_stays_deleted() {
 }
 
 #[test]
+fn a_topic_that_a_rehearsal_has_created_again_is_reported_until_it_is_deleted() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal");
+    west.run("topic delete orders");
+    west.run("topic create orders");
+
+    assert!(west.run("link follow east --force").contains("`orders` was deleted and created again here"));
+    west.says("link status", "topic `orders` is not mirrored: this cluster has a topic `orders`");
+    west.says("link promote east --dry-run --force", "the source's `orders` would stay behind");
+
+    west.run("topic delete orders");
+    west.await_equal(&east, "orders", 0);
+}
+
+#[test]
 fn a_rehearsal_that_has_only_aborted_a_transaction_is_undone_without_force() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);

@@ -48,7 +48,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
     let readmitted = search.deleted_topics(request.topics.as_deref())?;
-    let readmissions = readmitted.iter().map(|topic| format!("`{topic}` was deleted here, and is copied again."));
+    let readmissions = readmitted.iter().map(|topic| readmission_note(&image, topic));
     let notes: Vec<String> = notes.into_iter().chain(readmissions).collect();
     let readmission = LinkChange::Readmit { link: request.name.clone(), topics: readmitted.clone() };
 
@@ -133,6 +133,16 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     Returns::check_complete(&failed).map(|()| plan)
 }
 
+fn readmission_note(image: &ClusterImage, topic: &str) -> String {
+    if image.topic(topic).is_some() {
+        format!(
+            "`{topic}` was deleted and created again here, so it is not mirrored; delete it, and the link copies it again."
+        )
+    } else {
+        format!("`{topic}` was deleted here, and is copied again.")
+    }
+}
+
 /// Adds the losses of the plan's rewinds to the `known` ones.
 async fn find_losses(site: &impl Site, image: &ClusterImage, plan: &Plan, known: Losses) -> Findings {
     let mut findings = Findings { others: known, ..Findings::default() };
@@ -214,6 +224,7 @@ impl<'a> Search<'a> {
     }
 
     /// The promoted topics that were deleted here, and that the command would otherwise have turned into mirrors.
+    /// A name that is in use again counts too, so that the link reports its topic as an obstacle.
     fn deleted_topics(&self, topics: Option<&str>) -> Result<Vec<String>> {
         let asked = topics.map(Selection::parse).transpose()?;
         let mut names = Vec::new();
@@ -223,7 +234,7 @@ impl<'a> Search<'a> {
                 MovedBy::Failover => false,
                 MovedBy::LaterSwitch => self.is_same_source,
             };
-            if !is_kept && self.image.topic(name).is_none() && asked.as_ref().is_none_or(|asked| asked.has(name)) {
+            if !is_kept && asked.as_ref().is_none_or(|asked| asked.has(name)) {
                 names.push(name.to_owned());
             }
         }
