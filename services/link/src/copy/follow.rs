@@ -10,7 +10,7 @@ use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::Moment;
 use thalweg_client::{error_name, topic_name};
 use thalweg_messages::link::{Stage, Stop};
-use thalweg_model::metadata::{Mirror, MirrorPartition};
+use thalweg_model::metadata::{ClusterLevel, LinkChange, Mirror, MirrorPartition};
 use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::Rewind;
 use thalweg_replica::orders::mirror::{Append, Done, Order, Position};
@@ -296,7 +296,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
                 }
                 let (link, topic, partition) = (copier.run.name(), &*replica.topic, replica.index);
                 tracing::warn!(link, topic, partition, "a link copies a partition again, which may lack tombstones");
-                return start_over(site, replica, end.offset).await;
+                return start_over(copier, replica, route, end.offset).await;
             }
             State::Fetching | State::OutOfRange | State::Ended => {}
         }
@@ -304,7 +304,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         if stream.cursor.borrow_mut().relocate(source_start, source_end, route.skipping.limit(end.offset))? {
             replica.status.borrow_mut().whole_from = source_start;
             if end.stable < end.offset {
-                return end_transactions(site, replica, route.skipping, end.offset..source_start).await;
+                return end_transactions(copier, replica, route, end.offset..source_start).await;
             }
             if end.offset == 0 {
                 first_start = source_start;
@@ -375,20 +375,33 @@ async fn source_bounds<S: Site>(copier: &Copier<S>, replica: &Replica, route: &R
 
 /// The source has deleted the markers of the mirror's open transactions. In a purged topic they are aborted, because
 /// their records were read, and the stored cut needs the earlier ones. Any other mirror is emptied.
-async fn end_transactions(site: &impl Site, replica: &Replica, skipping: Skipping, gap: Range<i64>) -> Result<()> {
+async fn end_transactions<S: Site>(
+    copier: &Copier<S>,
+    replica: &Replica,
+    route: &Route,
+    gap: Range<i64>,
+) -> Result<()> {
     let mut end = gap.start;
-    if skipping.is_purged() {
-        let after = replica.look(site, Order::AbortWithin(gap)).await?.end;
+    if route.skipping.is_purged() {
+        let after = replica.look(&copier.run.site, Order::AbortWithin(gap)).await?.end;
         if after.stable == after.offset {
             return Err(Error::Moved);
         }
         end = after.offset;
     }
-    start_over(site, replica, end).await
+    start_over(copier, replica, route, end).await
 }
 
 /// Empties the mirror, which ends this leader's epoch.
-async fn start_over(site: &impl Site, replica: &Replica, end: i64) -> Result<()> {
+async fn start_over<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route, end: i64) -> Result<()> {
+    let site = &copier.run.site;
+    // A failover must know that the new copy is unfinished, also after an election and without the source.
+    if site.image().level >= ClusterLevel::SAFEGUARDS {
+        let (_, source_end) = source_bounds(copier, replica, route).await?;
+        let recopy = LinkChange::Recopy { id: replica.topic_id, partition: replica.index, end: source_end };
+        site.submit(vec![recopy.into()]).await?;
+    }
+
     let rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
     replica.order(site, Order::Rewind { stage: Stage::Following, end, rewind }).await?;
     Err(Error::Moved)

@@ -102,7 +102,10 @@ pub(super) async fn fail_over(
         if is_unswitched(seen) {
             if link.has_cuts {
                 findings.forcible.extend(cuts::of_doubtful_cut(seen, cover));
+            } else {
+                findings.forcible.extend(cuts::of_first_copy(seen));
             }
+            findings.others.extend(cuts::of_new_copy(seen));
             if let (None, Some(silent_ms)) = (max_age_ms, silent_ms) {
                 findings.others.extend(cuts::of_age(seen, topic.cut.as_ref(), silent_ms));
             }

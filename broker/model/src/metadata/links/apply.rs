@@ -72,6 +72,12 @@ impl ClusterImage {
                     partition.stop = Some(stop);
                 }
             }),
+            LinkChange::Recopy { id, partition, end } => self.change_mirror(id, |mirror| {
+                let found = usize::try_from(partition).ok().and_then(|index| mirror.partitions.get_mut(index));
+                if let Some(partition) = found {
+                    partition.recopy_end = Some(end);
+                }
+            }),
             LinkChange::Resume { id, source_ends } => {
                 let is_recorded = self.version_for_links().is_some();
                 self.change_mirror(id, |mirror| {

@@ -145,6 +145,9 @@ pub struct MirrorPartition {
     /// While returning: no record is removed. Needs cluster level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_all: bool,
+    /// The source's end when the link last emptied the partition to copy it again. Needs cluster level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recopy_end: Option<i64>,
 }
 
 /// Keeps producers from a topic that another cluster takes over.
@@ -279,6 +282,12 @@ pub enum LinkChange {
         topics: Vec<Uuid>,
         fence: Option<SourceFence>,
         as_of: MetadataVersion,
+    },
+    /// The link is about to empty a partition, whose source ends at `end`. Needs cluster level 7.
+    Recopy {
+        id: Uuid,
+        partition: i32,
+        end: i64,
     },
     /// Lets the link copy these deleted topics again. Needs cluster level 7.
     Readmit {

@@ -1,4 +1,4 @@
-//! The losses of a failover that follow from its cut. Sans-IO.
+//! The losses of a failover that follow from its cut, or from an unfinished copy. Sans-IO.
 
 use std::time::Duration;
 
@@ -35,6 +35,29 @@ pub(in crate::operate) fn of_doubtful_cut(seen: &Seen<'_>, cover: Option<Cover<'
     None
 }
 
+/// For a mirror of a link without cuts: it lacks records that the source had when the copy began.
+pub(in crate::operate) fn of_first_copy(seen: &Seen<'_>) -> Option<Loss> {
+    let mut partitions = seen.mirror.partitions.iter().zip(&seen.status.partitions);
+    let (_, status) =
+        partitions.find(|(known, status)| status.end.is_some_and(|end| end.offset < known.may_skip_to))?;
+
+    let detail = format!("the copy of partition {} has not finished; {WAYS_OUT}", status.partition);
+    Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))
+}
+
+/// The link has emptied a partition, and its new copy is not known to have finished.
+pub(in crate::operate) fn of_new_copy(seen: &Seen<'_>) -> Option<Loss> {
+    let mut partitions = seen.mirror.partitions.iter().zip(&seen.status.partitions);
+    let (_, status) = partitions.find(|(known, status)| {
+        known.recopy_end.is_some_and(|recopy_end| status.end.is_none_or(|end| end.offset < recopy_end))
+    })?;
+
+    let state = if status.end.is_some() { "has not finished" } else { "has no leader that answers" };
+    let detail =
+        format!("partition {} was emptied for a new copy, which {state}; --topics leaves it out", status.partition);
+    Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))
+}
+
 /// The mirror was far behind already when the source was last heard, `silent_ms` ago.
 pub(in crate::operate) fn of_age(seen: &Seen<'_>, cut: Option<&MirrorCut>, silent_ms: u64) -> Option<Loss> {
     let age_ms = match cut {
@@ -69,9 +92,10 @@ pub(in crate::operate) fn of_selection(view: &View, selection: &Selection, cut: 
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use thalweg_messages::link::{Bounds, CutKind, End};
+    use thalweg_model::metadata::LinkChange;
 
     use super::*;
-    use crate::life::tests::Standby;
+    use crate::life::tests::{Standby, id_of};
 
     #[test]
     fn a_dead_source_makes_no_mirror_stale() {
@@ -96,5 +120,39 @@ mod tests {
         };
         assert_eq!(kind([5, 0]), None);
         assert_eq!(kind([5, 1]), Some(LossKind::SplitTransactions));
+    }
+
+    #[test]
+    fn an_emptied_mirror_is_stale_until_its_new_copy_has_finished() {
+        let kind = |standby: &Standby| {
+            let view = standby.view();
+            let seen = view.mirrors().next().unwrap();
+            of_new_copy(&seen).map(|loss| loss.kind)
+        };
+        let mut standby = Standby::new(&["table"], 60);
+        assert_eq!(kind(&standby), None);
+
+        standby.apply(LinkChange::Recopy { id: id_of("table"), partition: 0, end: 66 });
+        for (end, expected) in [(7, Some(LossKind::StalePartitions)), (60, Some(LossKind::StalePartitions)), (66, None)]
+        {
+            standby.copy("table", end);
+            assert_eq!(kind(&standby), expected, "at offset {end}");
+        }
+
+        standby.reports.clear();
+        assert_eq!(kind(&standby), Some(LossKind::StalePartitions), "its end is unknown");
+    }
+
+    #[test]
+    fn a_mirror_without_cuts_is_stale_until_its_first_copy_has_finished() {
+        let view = Standby::new(&["orders"], 5).view();
+        let seen = view.mirrors().next().unwrap();
+        let kind = |source_end| {
+            let mut mirror = seen.mirror.clone();
+            mirror.partitions.first_mut().unwrap().may_skip_to = source_end;
+            of_first_copy(&Seen { mirror: &mirror, ..seen }).map(|loss| loss.kind)
+        };
+        assert_eq!(kind(5), None);
+        assert_eq!(kind(6), Some(LossKind::StalePartitions));
     }
 }
