@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use thalweg_client::metadata::Topic;
-use thalweg_messages::link::{CommitQuery, CommitReport, Offer, OfferRequest, Problem, Since, Stage};
+use thalweg_messages::link::{CommitCursor, CommitQuery, CommitReport, Offer, OfferRequest, Problem, Since, Stage};
 use thalweg_model::metadata::{ClusterLevel, LinkChange, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_service::cut::{Covers, store_commits, withdraw_commits};
@@ -43,7 +43,9 @@ pub(super) struct Commits<C: SourceCluster> {
     source_log: Mutex<SourceLog<C>>,
     /// Whether the source's offers have commits. Unknown before the first one.
     are_offered: Cell<Option<bool>>,
-    /// A rewind has withdrawn commits that `source_log` has given.
+    /// A rewind has withdrawn commits that `source_log` has given. Only a reading that begins later clears it.
+    is_rewound: Cell<bool>,
+    /// The last reading of `source_log` has not stored all its commits.
     must_repeat: Cell<bool>,
     /// A promotion may have gone ahead without its last commits. The rounds look for them until then.
     last_look_until: Cell<Option<Instant>>,
@@ -63,6 +65,7 @@ impl<C: SourceCluster> Commits<C> {
             storing: Mutex::default(),
             source_log: Mutex::new(SourceLog::new()),
             are_offered: Cell::new(if has_cuts { None } else { Some(false) }),
+            is_rewound: Cell::default(),
             must_repeat: Cell::default(),
             last_look_until: Cell::default(),
         }
@@ -106,17 +109,29 @@ pub(super) async fn query<S: Site>(lead: &Lead<S>) -> Result<Option<CommitQuery>
     Ok(Some(CommitQuery { after: after.into_iter().collect(), is_whole: false }))
 }
 
-/// Takes the commits out of an offer, and stores them.
-pub(super) async fn note_offer<S: Site>(lead: &Lead<S>, offer: &mut Offer, asked_ms: i64) -> Result<()> {
-    add_offer(lead, offer, asked_ms, &ended_topics(lead, Look::Routine)).await
+/// Takes the commits out of the offer that has answered `query`, and stores them.
+pub(super) async fn note_offer<S: Site>(
+    lead: &Lead<S>,
+    offer: &mut Offer,
+    query: Option<CommitQuery>,
+    asked_ms: i64,
+) -> Result<()> {
+    let after = query.unwrap_or_default().after;
+    add_offer(lead, offer, &after, asked_ms, &ended_topics(lead, Look::Routine)).await
 }
 
-async fn add_offer<S: Site>(lead: &Lead<S>, offer: &mut Offer, asked_ms: i64, ended: &BTreeSet<String>) -> Result<()> {
+async fn add_offer<S: Site>(
+    lead: &Lead<S>,
+    offer: &mut Offer,
+    after: &[(u64, CommitCursor)],
+    asked_ms: i64,
+    ended: &BTreeSet<String>,
+) -> Result<()> {
     if !is_supported(lead) {
         return Ok(());
     }
     lead.commits.are_offered.set(Some(offer.commits.is_some()));
-    let Some(report) = offer.commits.take() else { return Ok(()) };
+    let Some(mut report) = offer.commits.take() else { return Ok(()) };
 
     let ends = offer.topics.iter().map(|(name, offered)| {
         let ends = TopicEnds {
@@ -129,7 +144,11 @@ async fn add_offer<S: Site>(lead: &Lead<S>, offer: &mut Offer, asked_ms: i64, en
     });
     // The source offers a commit with unknown topics only beside all its topics.
     let topics = SourceTopics { ends: ends.collect(), are_all: true };
-    change(lead, |waiting| waiting.add(report, &topics, ended)).await
+    change(lead, |waiting| {
+        waiting.drop_outdated_cursors(&mut report, after);
+        waiting.add(report, &topics, ended);
+    })
+    .await
 }
 
 async fn read_source_log<S: Site>(lead: &Lead<S>, look: Look) -> Result<()> {
@@ -147,8 +166,9 @@ async fn read_source_log<S: Site>(lead: &Lead<S>, look: Look) -> Result<()> {
         failure => failure,
     };
 
+    let is_rewound = lead.commits.is_rewound.take();
     // It stays set if this round fails, or gives way to a failover.
-    if lead.commits.must_repeat.replace(true) || look == Look::Last {
+    if lead.commits.must_repeat.replace(true) || is_rewound || look == Look::Last {
         log.repeat_news();
     }
     let report = log.take_news();
@@ -222,7 +242,7 @@ async fn read_last<S: Site>(lead: &Lead<S>) -> Result<()> {
         let asked_ms = lead.site.date_ms();
         let mut offer = remote::offer(&lead.control, request).await?;
         if offer.commits.is_some() {
-            add_offer(lead, &mut offer, asked_ms, &ended).await?;
+            add_offer(lead, &mut offer, &[], asked_ms, &ended).await?;
             return check_whole(&offer, &ended);
         }
     }
@@ -265,7 +285,7 @@ pub(super) async fn prepare<S: Site>(lead: &Lead<S>, view: &View, change_of_link
         let source_names = rewound.iter().map(|seen| seen.source_name.to_owned()).collect();
 
         change(lead, |waiting| waiting.note_rewound(mirrors, &source_names)).await?;
-        lead.commits.must_repeat.set(true);
+        lead.commits.is_rewound.set(true);
     }
     Ok(())
 }

@@ -87,6 +87,14 @@ enum Arrival {
 }
 
 impl Waiting {
+    /// Drops the cursors of a report that continues from others than the stored ones. A rewind has cleared those while
+    /// the report was on its way, and the commits before them must come again.
+    pub(super) fn drop_outdated_cursors(&self, report: &mut CommitReport, asked: &[(u64, CommitCursor)]) {
+        let outdated = asked.iter().filter(|(group, cursor)| self.cursors.get(group) != Some(cursor));
+        let outdated: BTreeSet<u64> = outdated.map(|(group, _)| *group).collect();
+        report.cursors.retain(|(group, _)| !outdated.contains(group));
+    }
+
     /// `topics` must be read after the report. `ended` names those in which no transaction can follow.
     pub(super) fn add(&mut self, report: CommitReport, topics: &SourceTopics, ended: &BTreeSet<String>) {
         self.cursors.extend(report.cursors);
@@ -305,6 +313,25 @@ mod tests {
         add(&mut waiting, vec![commit("app", CommitOutcome::LatestOfEpoch, Some(&["orders"]))], 9);
 
         assert_eq!(arrived(&mut waiting), [("app".to_owned(), CommitOutcome::Withdrawn)]);
+    }
+
+    #[test]
+    fn a_report_that_was_asked_before_a_rewind_restores_no_cursor() {
+        let at = |change| vec![(7, CommitCursor { change, ..CommitCursor::default() })];
+        let answer = |waiting: &mut Waiting, asked: &[(u64, CommitCursor)], change| {
+            let mut report = CommitReport { cursors: at(change), ..CommitReport::default() };
+            waiting.drop_outdated_cursors(&mut report, asked);
+            waiting.add(report, &SourceTopics { ends: BTreeMap::new(), are_all: true }, &BTreeSet::new());
+            waiting.cursors.get(&7).map(|cursor| cursor.change)
+        };
+        let mut waiting = Waiting::default();
+        assert_eq!(answer(&mut waiting, &[], 1), Some(1));
+        assert_eq!(answer(&mut waiting, &at(1), 2), Some(2));
+
+        let topics = BTreeSet::from(["orders".to_owned()]);
+        waiting.note_rewound(topics.clone(), &topics);
+        assert_eq!(answer(&mut waiting, &at(2), 3), None);
+        assert_eq!(answer(&mut waiting, &[], 3), Some(3));
     }
 
     #[test]

@@ -104,16 +104,17 @@ impl Asker {
         let mut pending = Pending::new(lead.site.now(), lead.site.date_ms(), copies);
         pending.expression = expression(&plan::expression(&lead.link), pending.copies.keys().map(String::as_str))?;
 
+        let commit_query = commits::query(lead).await?;
         let request = OfferRequest {
             topics: pending.expression.clone(),
             groups: spec.follows.offsets.then(|| spec.groups.clone()),
             known_groups: self.groups.digests.clone(),
             since: Some(since),
             cluster: spec.follows.offsets.then(|| lead.site.cluster_id()),
-            commits: commits::query(lead).await?,
+            commits: commit_query.clone(),
         };
         pending.offer = remote::offer(&lead.control, request).await?;
-        commits::note_offer(lead, &mut pending.offer, pending.asked_ms).await?;
+        commits::note_offer(lead, &mut pending.offer, commit_query, pending.asked_ms).await?;
         self.offers += 1;
         if self.offers == 1 {
             lead.pace.borrow_mut().forgive(lead.control.received_bytes(), lead.site.now());
