@@ -110,10 +110,21 @@ impl FenceOrder {
         as_of: MetadataVersion,
         is_on: bool,
     ) -> Self {
+        let source_id = |topic: &Topic| topic.mirror.as_ref().map_or(topic.id, |mirror| mirror.source_id);
+        Self::of_sources(link, mirrors.iter().map(|topic| (&*topic.name, source_id(topic))), roles, as_of, is_on)
+    }
+
+    /// `sources` has each topic's name in this cluster, and its id at the source.
+    pub(crate) fn of_sources<'a>(
+        link: &Link,
+        sources: impl Iterator<Item = (&'a str, Uuid)>,
+        roles: Option<&Roles>,
+        as_of: MetadataVersion,
+        is_on: bool,
+    ) -> Self {
         let mut order = Self { as_of, topics: Vec::new(), is_on, has_ownerless: roles.is_none() };
-        for topic in mirrors {
-            let name = link.source_name(&topic.name);
-            let id = topic.mirror.as_ref().map_or(topic.id, |mirror| mirror.source_id);
+        for (mirror, id) in sources {
+            let name = link.source_name(mirror);
             order.topics.push(Claimed { name: name.to_owned(), id, generation: generation(roles, name) });
 
             let fence = roles.and_then(|roles| roles.get(name)?.fence.as_ref());

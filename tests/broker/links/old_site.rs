@@ -160,3 +160,18 @@ fn a_rehearsal_that_has_only_aborted_a_transaction_is_undone_without_force() {
     open.commit_transaction(PATIENCE).unwrap();
     west.await_equal(&east, "orders", 0);
 }
+
+#[test]
+fn the_old_site_is_fenced_also_if_the_topic_was_deleted_here_meanwhile() {
+    let ((mut source, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    source.kill9();
+    west.run("link failover east");
+    west.run("topic delete orders");
+    west.run("topic create orders");
+    west.says("link status", UNFENCED);
+
+    source.restart();
+    becomes(true, || is_fenced(&east, "orders"));
+    await_settled(&west);
+}

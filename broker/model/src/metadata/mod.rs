@@ -36,8 +36,8 @@ use imbl::{HashMap, OrdMap, OrdSet};
 pub use leadership::{Leader, Leadership};
 pub use level::{ClusterLevel, KnownLevels};
 pub use links::{
-    Fence, Link, LinkChange, Mirror, MirrorPartition, MovedBy, MovedName, NewMirror, OWN_PRODUCER_IDS, Reservations,
-    SealedLogin, SourceFence, Succession, is_local_setting, is_mirrorable,
+    Fence, LeftSource, Link, LinkChange, Mirror, MirrorPartition, MovedBy, MovedName, NewMirror, OWN_PRODUCER_IDS,
+    Reservations, SealedLogin, SourceFence, Succession, UnfencedSource, is_local_setting, is_mirrorable,
 };
 pub use logouts::{Logout, Logouts};
 pub use marks::Marks;
@@ -89,7 +89,7 @@ pub struct ClusterImage {
     /// By name.
     pub links: OrdMap<Arc<str>, Arc<Link>>,
     /// The promoted topics that were deleted, and that their links must not copy again.
-    moved: OrdMap<MovedName, MovedBy>,
+    moved: OrdMap<MovedName, links::Moved>,
     pub remote: RemoteImage,
     /// The items that `thalweg apply --prune` must not delete.
     spared: OrdSet<SparedItem>,

@@ -12,9 +12,10 @@ use thalweg_protocol::PartitionIndex;
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
+use super::links::Moved;
 use super::{
-    Branch, Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Forks, Generation, Link, Marks, Mirror, MovedBy,
-    MovedName, Origin, PartitionInfo, Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
+    Branch, Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Forks, Generation, LeftSource, Link, Marks, Mirror,
+    MovedBy, MovedName, Origin, PartitionInfo, Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -88,6 +89,8 @@ pub enum ImageRecord {
     Moved {
         name: MovedName,
         by: MovedBy,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        left: Option<LeftSource>,
     },
     /// `node_id` is null for the default of all brokers.
     BrokerConfigs {
@@ -273,7 +276,7 @@ impl ClusterImage {
             .chain(client_metrics)
             .chain(security.records())
             .chain(links.values().map(|link| ImageRecord::Link { link: Link::clone(link) }))
-            .chain(moved.iter().map(|(name, by)| ImageRecord::Moved { name: name.clone(), by: *by }))
+            .chain(moved.iter().map(|(name, &Moved { by, left })| ImageRecord::Moved { name: name.clone(), by, left }))
             .chain(remote.owner.map(|_| ImageRecord::Remote { remote: remote.clone() }))
             .chain(super::spared::records(spared))
     }
@@ -354,7 +357,7 @@ impl ClusterImage {
                 self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
             ImageRecord::Spared { items } => self.spared.extend(items),
-            ImageRecord::Moved { name, by } => _ = self.moved.insert(name, by),
+            ImageRecord::Moved { name, by, left } => _ = self.moved.insert(name, Moved { by, left }),
             ImageRecord::Remote { remote } => self.remote = remote,
             ImageRecord::Link { link } => {
                 self.links.insert(link.spec.name.as_str().into(), Arc::new(link));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_messages::link::{MetadataVersion, Problem};
-use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, SourceFence, Topic};
+use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, SourceFence, UnfencedSource};
 
 use super::Lead;
 use crate::life::old_site::{OldSite, Verdict};
@@ -27,7 +27,7 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
 }
 
 /// Empty if another link has taken the name.
-fn unfenced<'a>(image: &'a ClusterImage, link: &'a Link) -> Vec<(&'a Topic, SourceFence)> {
+fn unfenced<'a>(image: &'a ClusterImage, link: &'a Link) -> Vec<UnfencedSource<'a>> {
     let name = link.spec.name.as_str();
     if image.links.get(name).is_none_or(|current| current.id != link.id) {
         return Vec::new();
@@ -49,35 +49,37 @@ pub(crate) async fn fence_old_site(site: &impl Site, source: &impl SourceCluster
     let roles = remote::roles(source, link, false).await?.unwrap_or_default();
 
     // An operator may have undone the failover meanwhile, and a deposed leader would not know.
-    let is_owed = unfenced(&site.image(), link).iter().any(|(_, fence)| *fence != SourceFence::Withheld);
+    let is_owed = unfenced(&site.image(), link).iter().any(|topic| topic.left.fence != SourceFence::Withheld);
     if is_owed {
         site.submit(vec![Command::nothing()]).await?;
     }
     let image = site.image();
     let own_cluster = site.cluster_id();
 
-    let mut due = BTreeMap::<MetadataVersion, Vec<&Topic>>::new();
+    let mut due = BTreeMap::<MetadataVersion, Vec<UnfencedSource<'_>>>::new();
     let mut settled = Vec::new();
     let mut withheld = Vec::new();
     let mut outcome = Ok(());
-    for (topic, fence) in unfenced(&image, link) {
-        let role = roles.get(link.source_name(&topic.name));
-        match OldSite::new(link, &own_cluster, topic, role).judge(fence) {
+    for topic in unfenced(&image, link) {
+        let role = roles.get(link.source_name(topic.name));
+        match OldSite::new(link, &own_cluster, topic.left.id, role).judge(topic.left) {
             Verdict::Fence(since) => due.entry(since).or_default().push(topic),
             Verdict::Settle => settled.push(topic),
             Verdict::Withhold(rival) => {
-                if fence != SourceFence::Withheld {
+                if topic.left.fence != SourceFence::Withheld {
                     withheld.push(topic);
                 }
-                let reason = format!("its `{}` is left alone, because {rival}", link.source_name(&topic.name));
+                let reason = format!("its `{}` is left alone, because {rival}", link.source_name(topic.name));
                 outcome = outcome.and(Err(Error::Invalid(reason)));
             }
         }
     }
-    record(site, &image, &withheld, Some(SourceFence::Withheld)).await?;
+    record(site, &image, link, &withheld, SourceFence::Withheld).await?;
 
     for (since, topics) in due {
-        match FenceOrder::new(link, &topics, Some(&roles), since, true).send(source, link).await {
+        let sources = topics.iter().map(|topic| (topic.name, topic.left.id));
+        let order = FenceOrder::of_sources(link, sources, Some(&roles), since, true);
+        match order.send(source, link).await {
             Ok(()) => {
                 tracing::warn!(link = link.spec.name, topics = topics.len(), "a link has fenced the old site");
                 settled.extend(topics);
@@ -85,15 +87,33 @@ pub(crate) async fn fence_old_site(site: &impl Site, source: &impl SourceCluster
             Err(error) => outcome = Err(error),
         }
     }
-    record(site, &image, &settled, Some(SourceFence::Settled)).await?;
+    record(site, &image, link, &settled, SourceFence::Settled).await?;
     outcome
 }
 
-async fn record(site: &impl Site, image: &ClusterImage, topics: &[&Topic], fence: Option<SourceFence>) -> Result<()> {
-    if topics.is_empty() {
-        return Ok(());
+async fn record(
+    site: &impl Site,
+    image: &ClusterImage,
+    link: &Link,
+    topics: &[UnfencedSource<'_>],
+    fence: SourceFence,
+) -> Result<()> {
+    let mut present = Vec::new();
+    let mut deleted = Vec::new();
+    for topic in topics {
+        match topic.topic_id {
+            Some(id) => present.push(id),
+            None => deleted.push(topic.name.to_owned()),
+        }
     }
-    let topics = topics.iter().map(|topic| topic.id).collect();
+
     let as_of = MetadataVersion(image.version);
-    site.submit(vec![LinkChange::SetSourceFence { topics, fence, as_of }.into()]).await
+    let mut commands: Vec<Command> = Vec::new();
+    if !present.is_empty() {
+        commands.push(LinkChange::SetSourceFence { topics: present, fence: Some(fence), as_of }.into());
+    }
+    if !deleted.is_empty() {
+        commands.push(LinkChange::SetMovedFence { link: link.spec.name.clone(), topics: deleted, fence, as_of }.into());
+    }
+    if commands.is_empty() { Ok(()) } else { site.submit(commands).await }
 }

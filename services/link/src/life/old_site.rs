@@ -3,8 +3,9 @@
 //! **Invariant:** only the topic that the failover has left is fenced. One that another switch has made writable, or
 //! that an operator has unfenced, may be in production. The source checks the same when the fence arrives.
 
-use thalweg_messages::link::{MetadataVersion, Role, Stage, TopicGeneration};
-use thalweg_model::metadata::{Link, SourceFence, Topic};
+use thalweg_messages::link::{MetadataVersion, Role};
+use thalweg_model::metadata::{LeftSource, Link, SourceFence};
+use uuid::Uuid;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Verdict {
@@ -29,20 +30,18 @@ pub(crate) enum Rival {
     Earlier,
 }
 
-/// A mirror that is failed over or about to be, and its source's role.
+/// The source of a mirror that is failed over, or about to be.
 pub(crate) struct OldSite<'a> {
     link: &'a Link,
     own_cluster: &'a str,
-    local: &'a Topic,
     /// `None` for a topic that has never been part of a switch, and for one that is gone.
     role: Option<&'a Role>,
 }
 
 impl<'a> OldSite<'a> {
     /// The role of another topic of the same name is ignored. A fence names its topic by id, and does not reach that one.
-    pub(crate) fn new(link: &'a Link, own_cluster: &'a str, local: &'a Topic, role: Option<&'a Role>) -> Self {
-        let source_id = local.mirror.as_ref().map(|mirror| mirror.source_id);
-        Self { link, own_cluster, local, role: role.filter(|role| Some(role.id) == source_id) }
+    pub(crate) fn new(link: &'a Link, own_cluster: &'a str, source_id: Uuid, role: Option<&'a Role>) -> Self {
+        Self { link, own_cluster, role: role.filter(|role| role.id == source_id) }
     }
 
     /// Whether the source takes no writes, and leaves them to this cluster.
@@ -57,16 +56,17 @@ impl<'a> OldSite<'a> {
         original.or_else(|| Some(Rival::Standby(role.fence.as_ref()?.name.clone())))
     }
 
-    pub(crate) fn judge(&self, fence: SourceFence) -> Verdict {
+    pub(crate) fn judge(&self, left: LeftSource) -> Verdict {
+        let fence = left.fence;
         let Some(role) = self.role else { return Self::judge_open(fence) };
         if self.is_own_mirror(role) || self.has_got_fence(role, fence) {
             return Verdict::Settle;
         }
 
-        let is_switched = !role.generation.is_first() && role.generation != self.left_generation();
+        let is_switched = !role.generation.is_first() && role.generation != left.generation;
         match self.third_cluster().or(is_switched.then_some(Rival::Switched)) {
             // This cluster has handed the topic on, so it is no second writer.
-            Some(_) if self.local.fence.is_some() => Verdict::Settle,
+            Some(_) if left.is_handed_on => Verdict::Settle,
             Some(rival) => Verdict::Withhold(rival),
             None => Self::judge_open(fence),
         }
@@ -78,13 +78,6 @@ impl<'a> OldSite<'a> {
             SourceFence::Withheld => Verdict::Withhold(Rival::Earlier),
             SourceFence::Settled => Verdict::Settle,
         }
-    }
-
-    /// The generation that the source had at the failover.
-    fn left_generation(&self) -> TopicGeneration {
-        let own = self.local.succession.generation;
-        let is_promoted = self.local.mirror.as_ref().is_some_and(|mirror| mirror.stage == Stage::Promoted);
-        if is_promoted { TopicGeneration(own.0.saturating_sub(1)) } else { own }
     }
 
     fn is_own_mirror(&self, role: &Role) -> bool {
@@ -107,7 +100,8 @@ impl<'a> OldSite<'a> {
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
-    use thalweg_messages::link::{Claim, FenceOwner, Mirrored};
+    use thalweg_messages::link::{Claim, FenceOwner, Mirrored, Stage, TopicGeneration};
+    use thalweg_model::metadata::LinkChange;
 
     use super::*;
     use crate::life::tests::{Standby, id_of};
@@ -119,8 +113,12 @@ mod tests {
         standby.enter(Stage::Following, Stage::Cutting);
         standby.enter(Stage::Cutting, Stage::Promoted);
 
+        let as_of = MetadataVersion(standby.image.version);
+        standby.apply(LinkChange::SetSourceFence { topics: vec![id_of("a")], fence: Some(fence), as_of });
+
         let link = standby.image.links.get("east").unwrap();
-        OldSite::new(link, "west", standby.image.topic("a").unwrap(), role.as_ref()).judge(fence)
+        let left = standby.image.topic("a").unwrap().left_source().unwrap();
+        OldSite::new(link, "west", left.id, role.as_ref()).judge(left)
     }
 
     #[test]

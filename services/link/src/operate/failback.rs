@@ -165,7 +165,8 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
     let mut plan = missing.plan(&link);
     plan.skipped.extend(failed.iter().map(|(topic, error)| (topic.clone(), error.to_string())));
     for (topic, _) in missing.skipped.iter().filter(|(_, skip)| matches!(skip, Skip::Taken(_))) {
-        let reason = "the old site has another topic of that name, which still takes writes; save and delete it there";
+        let reason =
+            "the old site has another topic of that name, which may still take writes; save and delete it there";
         plan.skipped.insert(topic.clone(), reason.to_owned());
     }
     plan.losses = losses;

@@ -114,6 +114,10 @@ impl ClusterImage {
             LinkChange::Configure { id, settings } => self.change_active_mirror(id, |topic| configure(topic, settings)),
             LinkChange::Follow { link, mirrors, as_of } => self.follow_source(link, mirrors, as_of),
             LinkChange::SetSourceFence { topics, fence, as_of } => self.set_source_fence(&topics, fence, as_of),
+            LinkChange::SetMovedFence { link, topics, fence, as_of } => {
+                self.set_moved_fence(&link, topics, fence, as_of);
+                Ok(())
+            }
             LinkChange::Readmit { link, topics } => {
                 self.readmit(&link, topics);
                 Ok(())

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Claim, End, LinkSpec, LinkState, MetadataVersion, Stage, Stop, TopicGeneration};
 use uuid::Uuid;
 
-pub use self::moved::{MovedBy, MovedName};
+pub(super) use self::moved::Moved;
+pub use self::moved::{LeftSource, MovedBy, MovedName};
 pub use self::names::{Reservations, is_local_setting, is_mirrorable};
 use super::{ClusterImage, ClusterLevel, Command, Topic};
 
@@ -94,6 +95,16 @@ pub enum SourceFence {
     Withheld,
     /// It was set, or is needless. It is never set again, because an operator may have lifted it.
     Settled,
+}
+
+/// A failed-over topic whose source may take writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct UnfencedSource<'a> {
+    /// The topic's name in this cluster.
+    pub name: &'a str,
+    /// Its id in this cluster. `None` once it is deleted.
+    pub topic_id: Option<Uuid>,
+    pub left: LeftSource,
 }
 
 /// The switches that a topic has been through. It outlasts the links, and needs cluster level 6.
@@ -283,6 +294,13 @@ pub enum LinkChange {
         fence: Option<SourceFence>,
         as_of: MetadataVersion,
     },
+    /// The same for failed-over topics that were deleted, by their names. Needs cluster level 7.
+    SetMovedFence {
+        link: String,
+        topics: Vec<String>,
+        fence: SourceFence,
+        as_of: MetadataVersion,
+    },
     /// The link is about to empty a partition, whose source ends at `end`. Needs cluster level 7.
     Recopy {
         id: Uuid,
@@ -358,12 +376,19 @@ impl ClusterImage {
         self.topics.values().filter_map(move |topic| Some((topic, topic.mirror.as_ref().filter(|it| it.link == link)?)))
     }
 
-    /// The link's failed-over topics whose sources may take writes. A failback has made those mirrors.
-    pub fn unfenced_sources<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a Topic, SourceFence)> {
+    /// The link's failed-over topics whose sources may take writes, also the deleted ones. A failback has made those
+    /// sources mirrors.
+    pub fn unfenced_sources<'a>(&'a self, link: &'a str) -> impl Iterator<Item = UnfencedSource<'a>> {
         let is_turned = self.links.get(link).is_some_and(|link| link.state == LinkState::Turned);
-        let mirrors = self.mirrors(link).take_while(move |_| !is_turned);
-        let fences = mirrors.filter_map(|(topic, mirror)| Some((&**topic, mirror.source_fence?)));
-        fences.filter(|(_, fence)| *fence != SourceFence::Settled)
+        let present = self.mirrors(link).filter_map(|(topic, _)| {
+            Some(UnfencedSource { name: &topic.name, topic_id: Some(topic.id), left: topic.left_source()? })
+        });
+        let deleted = self
+            .moved_topics(link)
+            .filter_map(|(name, moved)| Some(UnfencedSource { name, topic_id: None, left: moved.left? }));
+
+        let sources = present.chain(deleted).take_while(move |_| !is_turned);
+        sources.filter(|source| source.left.fence != SourceFence::Settled)
     }
 
     /// This version, if the cluster level lets links record versions and generations.

@@ -3,8 +3,10 @@
 //! Their sources still exist, and their links would copy them again. The list is empty below cluster level 7.
 
 use serde::{Deserialize, Serialize};
-use thalweg_messages::link::Stage;
+use thalweg_messages::link::{MetadataVersion, Stage, TopicGeneration};
+use uuid::Uuid;
 
+use super::SourceFence;
 use crate::metadata::{ClusterImage, ClusterLevel, Topic};
 
 /// A name for which a link creates no mirror.
@@ -26,6 +28,38 @@ pub enum MovedBy {
     LaterSwitch,
 }
 
+/// All that stays of a deleted topic besides its name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::metadata) struct Moved {
+    pub(in crate::metadata) by: MovedBy,
+    /// Present after a failover that was no rehearsal.
+    pub(in crate::metadata) left: Option<LeftSource>,
+}
+
+/// The source's topic that a failover has left. It outlasts this cluster's topic, because the fence is still owed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LeftSource {
+    pub id: Uuid,
+    /// The source's generation at the failover.
+    pub generation: TopicGeneration,
+    /// Another cluster has taken the topic over from this one.
+    pub is_handed_on: bool,
+    pub fence: SourceFence,
+}
+
+impl Topic {
+    /// `None` unless the topic was failed over, and that was no rehearsal.
+    pub fn left_source(&self) -> Option<LeftSource> {
+        let mirror = self.mirror.as_deref()?;
+        let fence = mirror.source_fence?;
+
+        let own = self.succession.generation;
+        let generation = if mirror.stage == Stage::Promoted { TopicGeneration(own.0.saturating_sub(1)) } else { own };
+        Some(LeftSource { id: mirror.source_id, generation, is_handed_on: self.fence.is_some(), fence })
+    }
+}
+
 impl ClusterImage {
     /// Whether a topic of this name was promoted by the link, and deleted since.
     pub fn has_moved(&self, link: &str, topic: &str) -> bool {
@@ -34,9 +68,13 @@ impl ClusterImage {
 
     /// The names for which [`Self::has_moved`] holds.
     pub fn moved_names<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a str, MovedBy)> {
+        self.moved_topics(link).map(|(name, moved)| (name, moved.by))
+    }
+
+    pub(super) fn moved_topics<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a str, Moved)> {
         let first = MovedName { link: link.to_owned(), topic: String::new() };
         let of_link = self.moved.range(first..).take_while(move |(name, _)| name.link == link);
-        of_link.map(|(name, by)| (name.topic.as_str(), *by))
+        of_link.map(|(name, moved)| (name.topic.as_str(), *moved))
     }
 
     pub(in crate::metadata) fn note_deleted_topic(&mut self, topic: &Topic) {
@@ -53,7 +91,32 @@ impl ClusterImage {
         } else {
             MovedBy::Promotion
         };
-        self.moved.insert(name, by);
+        self.moved.insert(name, Moved { by, left: topic.left_source() });
+    }
+
+    pub(super) fn set_moved_fence(
+        &mut self,
+        link: &str,
+        topics: Vec<String>,
+        fence: SourceFence,
+        as_of: MetadataVersion,
+    ) {
+        for topic in topics {
+            let name = MovedName { link: link.to_owned(), topic };
+            let Some(left) = self.moved.get_mut(&name).and_then(|moved| moved.left.as_mut()) else { continue };
+
+            // A later failover, or a change of the link's source, has overtaken the decision.
+            let is_owed_again = matches!(left.fence, SourceFence::Owed { since } if since > as_of);
+            if !is_owed_again && left.fence != SourceFence::Settled {
+                left.fence = fence;
+            }
+        }
+    }
+
+    /// The link has another source now. Its topics may have the same ids, and no failover has left them.
+    pub(super) fn settle_moved_fences(&mut self, link: &str) {
+        let topics = self.moved_names(link).map(|(topic, _)| topic.to_owned()).collect();
+        self.set_moved_fence(link, topics, SourceFence::Settled, MetadataVersion(self.version));
     }
 
     pub(super) fn readmit(&mut self, link: &str, topics: Vec<String>) {

@@ -184,6 +184,7 @@ impl ClusterImage {
             for id in left.iter().map(|topic| topic.id).collect::<Vec<_>>() {
                 self.change_topic(id, |topic| topic.mirror = None)?;
             }
+            self.settle_moved_fences(&name);
         }
 
         for new in mirrors {

@@ -307,3 +307,36 @@ fn only_a_failover_that_says_so_owes_a_fence() {
     image.apply(settle(image.version).into()).unwrap();
     assert_eq!(owed(&image), 0);
 }
+
+#[test]
+fn a_deleted_topic_owes_its_fence_until_that_is_set_or_the_link_has_another_source() {
+    let owed = |image: &ClusterImage| image.unfenced_sources("east").map(|source| source.left).collect::<Vec<_>>();
+    let mut image = at_level_7([create(1), add(), advance(Stage::Following, Stage::Abandoned)]);
+    image.apply(advance(Stage::Abandoned, Stage::Promoted).into()).unwrap();
+    let since = MetadataVersion(image.version);
+    let owe =
+        LinkChange::SetSourceFence { topics: vec![TOPIC], fence: Some(SourceFence::Owed { since }), as_of: since };
+    image.apply(owe.into()).unwrap();
+    let before = owed(&image);
+    assert_eq!(before.len(), 1);
+
+    image.apply(Command::DeleteTopic { id: TOPIC }).unwrap();
+    let mut restored = ClusterImage::default();
+    image.records().for_each(|record| restored.restore(record));
+    assert_eq!(owed(&restored), before);
+
+    let settle = |as_of| LinkChange::SetMovedFence {
+        link: "east".to_owned(),
+        topics: vec!["t".to_owned()],
+        fence: SourceFence::Settled,
+        as_of,
+    };
+    restored.apply(settle(MetadataVersion(1)).into()).unwrap();
+    assert_eq!(owed(&restored), before, "it was decided before this failover");
+    restored.apply(settle(since).into()).unwrap();
+    assert!(owed(&restored).is_empty());
+
+    let link = Link { id: Uuid::from_u128(2), ..Link::clone(image.links.get("east").unwrap()) };
+    image.apply(LinkChange::Follow { link, mirrors: Vec::new(), as_of: since }.into()).unwrap();
+    assert!(owed(&image).is_empty());
+}

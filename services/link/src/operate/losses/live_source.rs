@@ -57,7 +57,7 @@ async fn look(site: &impl Site, source: &impl SourceCluster, link: &Link, mirror
     let mut losses = Vec::new();
     for seen in mirrors {
         let role = roles.as_ref().and_then(|roles| roles.get(seen.source_name));
-        let old_site = OldSite::new(link, &own_cluster, seen.topic, role);
+        let old_site = OldSite::new(link, &own_cluster, seen.mirror.source_id, role);
         let is_served = match topics.iter().find(|topic| topic.name == seen.source_name) {
             Some(topic) => !is_other_topic(topic.id, seen.mirror.source_id) && has_leader(topic),
             // It may only be hidden from the link's user.
