@@ -175,3 +175,14 @@ fn the_old_site_is_fenced_also_if_the_topic_was_deleted_here_meanwhile() {
     becomes(true, || is_fenced(&east, "orders"));
     await_settled(&west);
 }
+
+#[test]
+fn a_promotion_needs_consent_to_leave_a_topic_behind_that_a_rehearsal_has_deleted() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal --topics orders");
+    west.run("topic delete orders");
+
+    west.refuses("link promote east", "the source's `orders` would stay behind");
+}

@@ -11,7 +11,7 @@ use crate::lead::inspect::inspect;
 use crate::lead::missing::{Listing, Missing};
 use crate::lead::plan::Skip;
 use crate::life::{Obstacle, Sight};
-use crate::status::Seen;
+use crate::status::{Seen, View};
 use crate::{Error, Result, Site, remote};
 
 pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_ms: u64) -> Result<SwitchPlan> {
@@ -63,7 +63,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
         plan.left_behind = left_behind(switching, &missing);
     }
 
-    findings.forcible.extend(plan.left_behind.iter().filter_map(|(topic, left)| loss_of(topic, left)));
+    findings.forcible.extend(plan.left_behind.iter().filter_map(|(topic, left)| loss_of(view, topic, left)));
     if !switching.decide(&mut plan, &findings, refusal)? {
         return Ok(plan);
     }
@@ -80,9 +80,12 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
     Ok(plan)
 }
 
-/// Only the link's own settings and a deletion here leave a topic behind on purpose. A missing right may be an oversight.
-fn loss_of(topic: &str, left: &LeftBehind) -> Option<Loss> {
-    if [Skip::Ignored, Skip::Moved].iter().any(|skip| skip.left_behind().as_ref() == Some(left)) {
+/// Only the link's own settings and a deletion here leave a topic behind on purpose. A missing right may be an oversight,
+/// and a deletion in a rehearsal says nothing about production.
+fn loss_of(view: &View, topic: &str, left: &LeftBehind) -> Option<Loss> {
+    let is_intended = [Skip::Ignored, Skip::Moved].iter().any(|skip| skip.left_behind().as_ref() == Some(left));
+    let is_rehearsed = view.image.has_deleted_left_source_open(&view.link.spec.name, &view.link.mirror_name(topic));
+    if is_intended && !is_rehearsed {
         return None;
     }
     let detail =

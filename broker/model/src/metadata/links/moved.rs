@@ -66,6 +66,13 @@ impl ClusterImage {
         !self.moved.is_empty() && self.moved.contains_key(&MovedName { link: link.to_owned(), topic: topic.to_owned() })
     }
 
+    /// Whether [`Topic::has_left_source_open`] holds for a topic of the link that was deleted.
+    pub fn has_deleted_left_source_open(&self, link: &str, topic: &str) -> bool {
+        let name = MovedName { link: link.to_owned(), topic: topic.to_owned() };
+        let Some(moved) = self.moved.get(&name) else { return false };
+        moved.by == MovedBy::Failover && moved.left.is_none_or(|left| left.fence == SourceFence::Withheld)
+    }
+
     /// The names for which [`Self::has_moved`] holds.
     pub fn moved_names<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a str, MovedBy)> {
         self.moved_topics(link).map(|(name, moved)| (name, moved.by))
