@@ -43,6 +43,24 @@ fn the_old_site_is_fenced_once_when_it_returns() {
 }
 
 #[test]
+fn a_failback_after_a_rehearsal_rewinds_production_only_with_consent() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal");
+    west.write("orders", &numbers(100..101));
+    east.write("orders", &numbers(5..8));
+
+    assert!(west.run("link failback east --dry-run").contains("live-source"));
+    west.refuses("link failback east", "`--accept live-source`");
+    east.write("orders", &numbers(8..9));
+    assert_eq!(east.read("orders", 0), numbers(0..9));
+
+    west.run("link failback east --accept live-source");
+    east.await_equal(&west, "orders", 0);
+    west.run("link failback east");
+}
+
+#[test]
 fn a_source_that_serves_is_fenced_only_with_consent() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
@@ -59,6 +77,23 @@ fn a_source_that_serves_is_fenced_only_with_consent() {
     becomes(true, || is_fenced(&east, "orders"));
     west.run("link follow east --force");
     becomes(false, || is_fenced(&east, "orders"));
+}
+
+#[test]
+fn a_promotion_is_refused_while_one_of_its_topics_is_in_a_rehearsal() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal --topics orders");
+    east.write("orders", &numbers(5..8));
+
+    west.refuses("link promote east --force", "`orders` was failed over");
+    east.write("other", &numbers(0..1));
+
+    west.run("link follow east --force");
+    west.await_equal(&east, "orders", 0);
+    west.run("link promote east --quiet 0s");
+    assert_eq!(west.read("orders", 0), numbers(0..8));
 }
 
 #[test]
@@ -96,6 +131,23 @@ fn a_promoted_topic_that_is_deleted_stays_deleted() {
 }
 
 #[test]
+fn a_topic_that_a_rehearsal_has_created_again_is_reported_until_it_is_deleted() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal");
+    west.run("topic delete orders");
+    west.run("topic create orders");
+
+    assert!(west.run("link follow east --force").contains("`orders` was deleted and created again here"));
+    west.says("link status", "topic `orders` is not mirrored: this cluster has a topic `orders`");
+    west.says("link promote east --dry-run --force", "the source's `orders` would stay behind");
+
+    west.run("topic delete orders");
+    west.await_equal(&east, "orders", 0);
+}
+
+#[test]
 fn a_rehearsal_that_has_only_aborted_a_transaction_is_undone_without_force() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
@@ -107,4 +159,30 @@ fn a_rehearsal_that_has_only_aborted_a_transaction_is_undone_without_force() {
     west.run("link follow east");
     open.commit_transaction(PATIENCE).unwrap();
     west.await_equal(&east, "orders", 0);
+}
+
+#[test]
+fn the_old_site_is_fenced_also_if_the_topic_was_deleted_here_meanwhile() {
+    let ((mut source, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    source.kill9();
+    west.run("link failover east");
+    west.run("topic delete orders");
+    west.run("topic create orders");
+    west.says("link status", UNFENCED);
+
+    source.restart();
+    becomes(true, || is_fenced(&east, "orders"));
+    await_settled(&west);
+}
+
+#[test]
+fn a_promotion_needs_consent_to_leave_a_topic_behind_that_a_rehearsal_has_deleted() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal --topics orders");
+    west.run("topic delete orders");
+
+    west.refuses("link promote east", "the source's `orders` would stay behind");
 }

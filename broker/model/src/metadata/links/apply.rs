@@ -72,6 +72,12 @@ impl ClusterImage {
                     partition.stop = Some(stop);
                 }
             }),
+            LinkChange::Recopy { id, partition, end } => self.change_mirror(id, |mirror| {
+                let found = usize::try_from(partition).ok().and_then(|index| mirror.partitions.get_mut(index));
+                if let Some(partition) = found {
+                    partition.recopy_end = Some(end);
+                }
+            }),
             LinkChange::Resume { id, source_ends } => {
                 let is_recorded = self.version_for_links().is_some();
                 self.change_mirror(id, |mirror| {
@@ -108,6 +114,10 @@ impl ClusterImage {
             LinkChange::Configure { id, settings } => self.change_active_mirror(id, |topic| configure(topic, settings)),
             LinkChange::Follow { link, mirrors, as_of } => self.follow_source(link, mirrors, as_of),
             LinkChange::SetSourceFence { topics, fence, as_of } => self.set_source_fence(&topics, fence, as_of),
+            LinkChange::SetMovedFence { link, topics, fence, as_of } => {
+                self.set_moved_fence(&link, topics, fence, as_of);
+                Ok(())
+            }
             LinkChange::Readmit { link, topics } => {
                 self.readmit(&link, topics);
                 Ok(())

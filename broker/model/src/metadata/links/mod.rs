@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Claim, End, LinkSpec, LinkState, MetadataVersion, Stage, Stop, TopicGeneration};
 use uuid::Uuid;
 
-pub use self::moved::{MovedBy, MovedName};
+pub(super) use self::moved::Moved;
+pub use self::moved::{LeftSource, MovedBy, MovedName};
 pub use self::names::{Reservations, is_local_setting, is_mirrorable};
 use super::{ClusterImage, ClusterLevel, Command, Topic};
 
@@ -96,6 +97,16 @@ pub enum SourceFence {
     Settled,
 }
 
+/// A failed-over topic whose source may take writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct UnfencedSource<'a> {
+    /// The topic's name in this cluster.
+    pub name: &'a str,
+    /// Its id in this cluster. `None` once it is deleted.
+    pub topic_id: Option<Uuid>,
+    pub left: LeftSource,
+}
+
 /// The switches that a topic has been through. It outlasts the links, and needs cluster level 6.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -145,6 +156,9 @@ pub struct MirrorPartition {
     /// While returning: no record is removed. Needs cluster level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_all: bool,
+    /// The source's end when the link last emptied the partition to copy it again. Needs cluster level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recopy_end: Option<i64>,
 }
 
 /// Keeps producers from a topic that another cluster takes over.
@@ -280,6 +294,19 @@ pub enum LinkChange {
         fence: Option<SourceFence>,
         as_of: MetadataVersion,
     },
+    /// The same for failed-over topics that were deleted, by their names. Needs cluster level 7.
+    SetMovedFence {
+        link: String,
+        topics: Vec<String>,
+        fence: SourceFence,
+        as_of: MetadataVersion,
+    },
+    /// The link is about to empty a partition, whose source ends at `end`. Needs cluster level 7.
+    Recopy {
+        id: Uuid,
+        partition: i32,
+        end: i64,
+    },
     /// Lets the link copy these deleted topics again. Needs cluster level 7.
     Readmit {
         link: String,
@@ -330,6 +357,13 @@ impl Topic {
         }
     }
 
+    /// Whether the topic was failed over, and its link will not fence the source, which may therefore be in production.
+    /// That holds for a rehearsal, for a failover below cluster level 7, and for a withheld fence.
+    pub fn has_left_source_open(&self) -> bool {
+        let source_fence = self.mirror.as_ref().and_then(|mirror| mirror.source_fence);
+        self.is_failed_over() && self.fence.is_none() && matches!(source_fence, None | Some(SourceFence::Withheld))
+    }
+
     /// Whether a link would bring back the records that a partition loses at its end.
     pub(super) fn copies_its_source(&self) -> bool {
         self.mirror.as_ref().is_some_and(|mirror| mirror.stage.is_copying())
@@ -342,12 +376,19 @@ impl ClusterImage {
         self.topics.values().filter_map(move |topic| Some((topic, topic.mirror.as_ref().filter(|it| it.link == link)?)))
     }
 
-    /// The link's failed-over topics whose sources may take writes. A failback has made those mirrors.
-    pub fn unfenced_sources<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a Topic, SourceFence)> {
+    /// The link's failed-over topics whose sources may take writes, also the deleted ones. A failback has made those
+    /// sources mirrors.
+    pub fn unfenced_sources<'a>(&'a self, link: &'a str) -> impl Iterator<Item = UnfencedSource<'a>> {
         let is_turned = self.links.get(link).is_some_and(|link| link.state == LinkState::Turned);
-        let mirrors = self.mirrors(link).take_while(move |_| !is_turned);
-        let fences = mirrors.filter_map(|(topic, mirror)| Some((&**topic, mirror.source_fence?)));
-        fences.filter(|(_, fence)| *fence != SourceFence::Settled)
+        let present = self.mirrors(link).filter_map(|(topic, _)| {
+            Some(UnfencedSource { name: &topic.name, topic_id: Some(topic.id), left: topic.left_source()? })
+        });
+        let deleted = self
+            .moved_topics(link)
+            .filter_map(|(name, moved)| Some(UnfencedSource { name, topic_id: None, left: moved.left? }));
+
+        let sources = present.chain(deleted).take_while(move |_| !is_turned);
+        sources.filter(|source| source.left.fence != SourceFence::Settled)
     }
 
     /// This version, if the cluster level lets links record versions and generations.
