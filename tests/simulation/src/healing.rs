@@ -126,7 +126,7 @@ impl Run {
         written_here.flat_map(|topic| &topic.partitions).any(|info| {
             let log = self.leader(info.group).and_then(|leader| leader.store.log(info.group));
             let open = log.map(|log| log.borrow().open_transactions()).unwrap_or_default();
-            info.forks.last().is_some_and(|fork| open.iter().any(|(_, first)| *first < fork.offset))
+            info.forks.last().is_some_and(|fork| open.iter().any(|(_, first)| *first < fork.kept_end))
         })
     }
 

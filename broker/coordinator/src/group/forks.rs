@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use thalweg_model::metadata::{ClusterImage, Fork, ForkCause, ForkNumber, Forks};
+use thalweg_model::metadata::{ClusterImage, Fork, ForkNumber, Forks};
 use thalweg_protocol::{LeaderEpoch, PartitionIndex, StrBytes};
 
 use super::append::{Change, Completion, Transaction};
@@ -247,18 +247,16 @@ impl Context {
         }
 
         let image = self.cluster.image();
-        let later = own_forks(&image, &key.topic, key.partition).filter(|fork| fork.epoch > value.leader_epoch);
-        if let Some(end) = later.map(|fork| fork.offset.0).min() {
-            *value = value.limited_to(end);
+        let forks = forks_of(&image, &key.topic, key.partition);
+        if let Some(end) = forks.and_then(|forks| forks.offset_after_epoch(value.leader_epoch)) {
+            *value = value.limited_to(end.0);
         }
     }
 }
 
-/// A partition's forks since it last became a mirror, newest first. A mirror's records keep their source's epochs, which
-/// can be below those of its forks, and a valid position can lie beyond its end.
+/// A partition's [`Forks::own`].
 pub fn own_forks<'a>(image: &'a ClusterImage, topic: &str, partition: i32) -> impl Iterator<Item = &'a Fork> + use<'a> {
-    let forks = forks_of(image, topic, partition).into_iter().flat_map(|forks| forks.iter().rev());
-    forks.take_while(|fork| fork.cause != ForkCause::Failback)
+    forks_of(image, topic, partition).into_iter().flat_map(Forks::own)
 }
 
 fn forks_of<'a>(image: &'a ClusterImage, topic: &str, partition: i32) -> Option<&'a Forks> {

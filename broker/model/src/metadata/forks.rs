@@ -4,7 +4,7 @@
 //! coordinators and the registry then follow the record, each on its own.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -74,6 +74,9 @@ pub struct Fork {
     pub number: ForkNumber,
     /// Both histories share the records before this offset.
     pub offset: KafkaOffset,
+    /// The end of the log that the new history has begun with. It lies after `offset` if that log has records which an
+    /// earlier fork had given up.
+    pub kept_end: KafkaOffset,
     /// No leader of the new history has a lower epoch, and none of the other history has reached it.
     pub epoch: LeaderEpoch,
     pub cause: ForkCause,
@@ -85,20 +88,31 @@ pub struct Fork {
 struct ForkRecord {
     number: ForkNumber,
     offset: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    kept_end: Option<i64>,
     epoch: i32,
     cause: ForkCause,
     date_ms: i64,
 }
 
 impl From<Fork> for ForkRecord {
-    fn from(Fork { number, offset, epoch, cause, date }: Fork) -> Self {
-        Self { number, offset: offset.0, epoch: epoch.0, cause, date_ms: date.0 }
+    fn from(Fork { number, offset, kept_end, epoch, cause, date }: Fork) -> Self {
+        let kept_end = (kept_end != offset).then_some(kept_end.0);
+        Self { number, offset: offset.0, kept_end, epoch: epoch.0, cause, date_ms: date.0 }
     }
 }
 
 impl From<ForkRecord> for Fork {
-    fn from(ForkRecord { number, offset, epoch, cause, date_ms }: ForkRecord) -> Self {
-        Self { number, offset: KafkaOffset(offset), epoch: LeaderEpoch(epoch), cause, date: TimestampMs(date_ms) }
+    fn from(ForkRecord { number, offset, kept_end, epoch, cause, date_ms }: ForkRecord) -> Self {
+        let kept_end = KafkaOffset(kept_end.unwrap_or(offset));
+        Self {
+            number,
+            offset: KafkaOffset(offset),
+            kept_end,
+            epoch: LeaderEpoch(epoch),
+            cause,
+            date: TimestampMs(date_ms),
+        }
     }
 }
 
@@ -130,6 +144,25 @@ impl Forks {
         self.iter().filter(|fork| fork.number > number).map(|fork| fork.offset).min()
     }
 
+    /// The forks since the partition last became a mirror, newest first. A mirror's records keep their source's epochs,
+    /// which can be below those of its forks, and a valid position can lie beyond its end.
+    pub fn own(&self) -> impl Iterator<Item = &Fork> {
+        self.0.iter().rev().take_while(|fork| fork.cause != ForkCause::Failback)
+    }
+
+    /// The offset up to which every later history has the records of the one with this leader epoch. `None` if no own
+    /// fork has followed that epoch.
+    pub fn offset_after_epoch(&self, epoch: LeaderEpoch) -> Option<KafkaOffset> {
+        self.own().filter(|fork| fork.epoch > epoch).map(|fork| fork.offset).min()
+    }
+
+    /// The offset of a recovery's fork, if the kept log holds `kept` and its last record has `last_epoch`. A log that
+    /// has missed a fork shares nothing after that fork with the present history.
+    pub fn shared_with(&self, kept: Range<KafkaOffset>, last_epoch: LeaderEpoch) -> KafkaOffset {
+        // A position before the log's start would make its consumer reset, and perhaps skip records.
+        self.offset_after_epoch(last_epoch).map_or(kept.end, |missed| missed.max(kept.start).min(kept.end))
+    }
+
     /// At the limit, the second fork takes the place of the first, with the lower of their offsets. A reader from
     /// between the two then repeats some records, and skips none.
     fn push(&mut self, fork: Fork) {
@@ -158,7 +191,15 @@ pub struct ForkedPartition<'a> {
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ForkStep {
     /// Opens the kept replica of a recovery, whose log ends at `offset`.
-    Recovery { id: Uuid, partition: i32, incarnation: u64, offset: i64 },
+    Recovery {
+        id: Uuid,
+        partition: i32,
+        incarnation: u64,
+        offset: i64,
+        /// The fork's offset, if it is lower. See [`Forks::shared_with`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        shared: Option<i64>,
+    },
     /// Forks the topics that the change promotes after a cut, or that it lets follow after their return.
     Link(Box<LinkChange>),
     /// Forks the topic that the change restores.
@@ -170,6 +211,8 @@ struct TopicFork {
     id: Uuid,
     cause: ForkCause,
     offsets: BTreeMap<PartitionIndex, KafkaOffset>,
+    /// The end of the shared records, if a recovery's kept log has further ones.
+    shared: Option<KafkaOffset>,
 }
 
 /// The seconds since 2026. Histories that know nothing of each other, such as two restores of one cut, begin at
@@ -247,8 +290,9 @@ impl ClusterImage {
     /// A repeated step changes nothing, and so forks nothing.
     pub(super) fn fork(&mut self, step: ForkStep, known: LeaderEpoch, date: TimestampMs) -> Result<Outcome, Rejection> {
         let forks = match step {
-            ForkStep::Recovery { id, partition, incarnation, offset } => {
-                self.open_recovered(id, PartitionIndex(partition), incarnation, KafkaOffset(offset))?
+            ForkStep::Recovery { id, partition, incarnation, offset, shared } => {
+                let shared = shared.map(KafkaOffset);
+                self.open_recovered(id, PartitionIndex(partition), incarnation, KafkaOffset(offset), shared)?
             }
             ForkStep::Link(change) => self.execute_and_find_forks(Command::from(*change))?,
             ForkStep::Remote(change) => self.execute_and_find_forks(Command::from(*change))?,
@@ -269,6 +313,7 @@ impl ClusterImage {
         index: PartitionIndex,
         incarnation: u64,
         offset: KafkaOffset,
+        shared: Option<KafkaOffset>,
     ) -> Result<Vec<TopicFork>, Rejection> {
         let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
         let recovery = topic.partition(index).map(|info| info.recovery).unwrap_or_default();
@@ -277,7 +322,7 @@ impl ClusterImage {
         }
 
         self.change_partition(id, index.0, |info| info.recovery.awaits_fork = false)?;
-        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets: BTreeMap::from([(index, offset)]) }])
+        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets: BTreeMap::from([(index, offset)]), shared }])
     }
 
     fn execute_and_find_forks(&mut self, command: Command) -> Result<Vec<TopicFork>, Rejection> {
@@ -293,14 +338,15 @@ impl ClusterImage {
         let name = self.names.get(&fork.id).ok_or(Rejection::UnknownTopic)?;
         let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
 
-        for (index, offset) in &fork.offsets {
+        for (index, end) in &fork.offsets {
             let Some(info) = usize::try_from(index.0).ok().and_then(|at| topic.partitions.get_mut(at)) else {
                 continue;
             };
             let epoch = first_epoch(info, fork.cause, known, date);
             self.forked.remove(&(info.forks.last_number(), info.group));
             self.forked.insert((number, info.group));
-            info.forks.push(Fork { number, offset: *offset, epoch, cause: fork.cause, date });
+            let offset = fork.shared.unwrap_or(*end);
+            info.forks.push(Fork { number, offset, kept_end: *end, epoch, cause: fork.cause, date });
 
             // The logs of a restored topic begin above this epoch, and so need no election to reach it.
             if let (ForkCause::Restore, Some(origin)) = (fork.cause, &mut topic.origin) {
@@ -345,7 +391,7 @@ fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork>
     };
 
     let offsets = (0..).map(PartitionIndex).zip(ends.into_iter().map(KafkaOffset)).collect();
-    Some(TopicFork { id: after.id, cause, offsets })
+    Some(TopicFork { id: after.id, cause, offsets, shared: None })
 }
 
 #[cfg(test)]
@@ -390,7 +436,13 @@ mod tests {
         };
         image.apply(recover).unwrap();
 
-        let step = ForkStep::Recovery { id: ID, partition: 0, incarnation: info(image).recovery.incarnation.0, offset };
+        let step = ForkStep::Recovery {
+            id: ID,
+            partition: 0,
+            incarnation: info(image).recovery.incarnation.0,
+            offset,
+            shared: None,
+        };
         Command::Fork { step, known_epoch: 0, date_ms: 0 }
     }
 
@@ -420,6 +472,28 @@ mod tests {
         assert!(!info(&image).recovery.is_closed());
         assert_eq!(info(&image).forks.iter().map(|fork| fork.epoch.0).collect::<Vec<_>>(), [10_000]);
         assert_eq!(offsets_after(&image, ForkNumber::NONE), [7]);
+    }
+
+    #[test]
+    fn a_kept_log_shares_nothing_after_a_fork_that_it_has_missed() {
+        let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+        let first = recover(&mut image, 5);
+        let shared = |start: i64, end: i64, epoch: i32| {
+            info(&image).forks.shared_with(KafkaOffset(start)..KafkaOffset(end), LeaderEpoch(epoch)).0
+        };
+        assert_eq!([shared(0, 10, 1), shared(0, 3, 1), shared(7, 10, 1)], [5, 3, 7]);
+        assert_eq!([shared(0, 10, 10_000), shared(10, 10, -1)], [10, 10]);
+
+        let mut second = begin_recovery(&mut image, 10, false);
+        if let Command::Fork { step: ForkStep::Recovery { shared, .. }, .. } = &mut second {
+            *shared = Some(5);
+        }
+        image.apply(second).unwrap();
+        assert_eq!(offsets_after(&image, first), [5]);
+
+        let stored = serde_json::to_string(info(&image).forks.last().unwrap()).unwrap();
+        let fork: Fork = serde_json::from_str(&stored).unwrap();
+        assert_eq!((fork.offset.0, fork.kept_end.0), (5, 10));
     }
 
     #[test]

@@ -17,6 +17,8 @@ const DECIDED_BY_LEADER: i8 = -1;
 #[derive(Default)]
 pub(super) struct ForkState {
     pub(super) last: Option<Fork>,
+    /// The own forks that have brought given-up records back. The log's epochs do not show their offsets.
+    pub(super) revivals: Vec<Fork>,
     /// The last fork of a transaction coordinator after which this replica has checked its open transactions.
     checked: ForkNumber,
     /// The check in progress covers the transactions that began before this offset.
@@ -33,6 +35,13 @@ pub(crate) struct Doubt {
 }
 
 impl Partition {
+    /// The largest epoch up to `asked`, and the offset up to which a reader of `asked` has this log's records.
+    pub fn end_offset_for_epoch(&self, asked: LeaderEpoch) -> (LeaderEpoch, KafkaOffset) {
+        let (epoch, end) = self.log.borrow().end_offset_for_epoch(asked);
+        let later = self.forks.revivals.iter().filter(|fork| epoch < asked && asked < fork.epoch);
+        (epoch, later.map(|fork| fork.offset).fold(end, KafkaOffset::min))
+    }
+
     /// The first epoch of the partition's history, if this leader's is lower.
     pub(crate) fn epoch_to_reach(&self) -> Option<LeaderEpoch> {
         self.forks.last.map(|fork| fork.epoch).filter(|epoch| self.leads() && self.leader_epoch() < *epoch)
@@ -68,7 +77,7 @@ impl Partition {
     /// Whether the producer has an open transaction from before the last fork.
     pub(super) fn has_inherited(&self, producer: ProducerId) -> bool {
         let Some(fork) = self.forks.last else { return false };
-        self.first_offset_of(producer).is_some_and(|first| first < fork.offset)
+        self.first_offset_of(producer).is_some_and(|first| first < fork.kept_end)
             && !PlantedBug::InheritedTransactions.is_planted()
     }
 

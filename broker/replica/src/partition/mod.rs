@@ -217,6 +217,7 @@ impl Partition {
             |origin: &Arc<Origin>| Some((origin.seed, KafkaOffset(*origin.ends.get(self.index() as usize)?)));
         (self.origin, self.is_attached) = (topic.origin.as_ref().and_then(restored), true);
         self.forks.last = info.forks.last().copied();
+        self.forks.revivals = info.forks.own().filter(|fork| fork.offset < fork.kept_end).copied().collect();
         let log_config = self.held_for_link(settings::log_config(&self.config));
         self.log.borrow_mut().set_config(log_config);
         self.adopt_leadership(info);

@@ -65,7 +65,7 @@ impl Partition {
         if last_fetched == LeaderEpoch::NONE || PlantedBug::UnnamedForks.is_planted() && self.forks.last.is_some() {
             return None;
         }
-        let (epoch, end) = self.log.borrow().end_offset_for_epoch(last_fetched);
+        let (epoch, end) = self.end_offset_for_epoch(last_fetched);
         (epoch < last_fetched || end < offset).then_some((epoch, end))
     }
 }

@@ -127,7 +127,7 @@ impl Store {
     /// `None` unless the snapshot ends where another history may have gone on.
     pub(crate) fn id_gap(&self, snapshot: &Snapshot) -> Option<IdGap> {
         let topic = self.topic()?;
-        let ends_at_fork = last_fork(&topic).is_some_and(|fork| fork.offset.0 == snapshot.end);
+        let ends_at_fork = last_fork(&topic).is_some_and(|fork| fork.kept_end.0 == snapshot.end);
         // A planned promotion is no fork, but the site before may have failed over without a change since.
         let follows_failover = topic.succession.may_lack_records() && topic.succession.copy_end == Some(snapshot.end);
 

@@ -73,7 +73,8 @@ async fn record(host: &impl ReplicaHost, commands: Vec<Command>) -> bool {
 fn command(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Option<Command> {
     let (name, index) = image.groups.get(&group)?;
     let topic = image.topic(name)?;
-    let recovery = topic.partition(*index)?.recovery;
+    let info = topic.partition(*index)?;
+    let recovery = info.recovery;
 
     let log = host.store().log(group)?;
     let log = log.borrow();
@@ -81,16 +82,22 @@ fn command(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Opt
         return None;
     }
 
-    let offset = shared_end(&log, recovery.term.leader_epoch());
-    let known_epoch = log.epoch_at(offset.plus(-1)).unwrap_or(LeaderEpoch::NONE);
-    let step =
-        ForkStep::Recovery { id: topic.id, partition: index.0, incarnation: recovery.incarnation.0, offset: offset.0 };
+    let end = kept_end(&log, recovery.term.leader_epoch());
+    let known_epoch = log.epoch_at(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
+    let shared = info.forks.shared_with(log.log_start_offset()..end, known_epoch);
+    let step = ForkStep::Recovery {
+        id: topic.id,
+        partition: index.0,
+        incarnation: recovery.incarnation.0,
+        offset: end.0,
+        shared: (shared < end).then_some(shared.0),
+    };
     Some(Command::Fork { step, known_epoch: known_epoch.0, date_ms: host.timestamp().0 })
 }
 
 /// The end of the records from before the recovery. A log has later ones if it has continued from the remote store, or
 /// if a recovery of the metadata has lost the first record of this fork.
-fn shared_end(log: &PartitionLog, first_epoch: LeaderEpoch) -> KafkaOffset {
+fn kept_end(log: &PartitionLog, first_epoch: LeaderEpoch) -> KafkaOffset {
     let later = log.epochs().into_iter().find(|(epoch, _)| *epoch >= first_epoch);
     later.map_or(log.next_offset(), |(_, start)| start.max(log.local_start_offset()))
 }

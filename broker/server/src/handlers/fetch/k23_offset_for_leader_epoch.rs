@@ -67,6 +67,5 @@ async fn find(
     if epoch == partition.leader_epoch() {
         return Ok((epoch, partition.high_watermark()));
     }
-    let found = partition.log.borrow().end_offset_for_epoch(epoch);
-    Ok(found)
+    Ok(partition.end_offset_for_epoch(epoch))
 }
