@@ -135,6 +135,11 @@ impl Writer {
         matches!(self, Self::Client { copy, .. } if copy == mirror.began)
     }
 
+    /// Whether a client has committed the position in an earlier copy, and the link has not replaced it since.
+    pub fn is_handed_back(self, mirror: &Mirror) -> bool {
+        matches!(self, Self::Client { copy, .. } if copy != mirror.began)
+    }
+
     /// The source's position when the group moved here, if it had one.
     pub const fn moved_at(self) -> Option<i64> {
         match self {

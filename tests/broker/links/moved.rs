@@ -4,7 +4,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::switches::mirrored;
-use super::{Site, becomes, eventually, one_with, options};
+use super::{Site, becomes, eventually, numbers, one_with, options};
 use crate::share_member::{Ack, Member, create_group};
 
 fn topic_id(site: &Site) -> Uuid {
@@ -24,6 +24,44 @@ fn work(site: &Site, last: i64) -> i64 {
     assert_eq!(codes.get(&0), Some(&0));
     member.close().unwrap();
     first
+}
+
+/// A member of `workers`, with the offsets of its first records.
+fn first_delivery(site: &Site) -> (Member, Vec<i64>) {
+    let topic = topic_id(site);
+    eventually(|| {
+        let mut member = Member::connect(&site.bootstrap, "workers", 1, (topic, 1)).unwrap();
+        let fetched = member.fetch(100, 500, &[]).map_err(|lost| format!("{lost:?}"))?;
+        let offsets: Vec<i64> = fetched.delivered.iter().map(|record| record.offset).collect();
+        if offsets.is_empty() { Err("no record".to_owned()) } else { Ok((member, offsets)) }
+    })
+}
+
+#[test]
+fn a_rehearsals_acknowledgements_end_with_it() {
+    let start = || one_with(options().settings(&["share.coordinator.state.topic.num.partitions=2"]));
+    let ((_east, east), (_west, west)) = (start(), start());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..5));
+    create_group(&east.bootstrap, "workers", "orders");
+    assert_eq!(work(&east, 0), 0);
+    west.mirror(&east);
+    west.await_equal(&east, "orders", 0);
+    west.await_cut();
+    west.says("group describe workers", "Share");
+    west.run("link failover east --rehearsal");
+
+    // The first record stays open, so the start offset remains the source's.
+    let (mut member, offsets) = first_delivery(&west);
+    assert_eq!(offsets, [1, 2, 3, 4]);
+    let codes = member.acknowledge(&[Ack { partition: 0, first: 2, last: 4, types: vec![Ack::ACCEPT] }]).unwrap();
+    assert_eq!(codes.get(&0), Some(&0));
+    member.close().unwrap();
+
+    west.run("link follow east --force");
+    west.await_cut();
+    west.run("link promote east --quiet 0s");
+    assert_eq!(first_delivery(&west).1, [1, 2, 3, 4]);
 }
 
 #[test]

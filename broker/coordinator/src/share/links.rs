@@ -99,7 +99,9 @@ impl ShareStateShard {
     ) -> Vec<Effect> {
         let present = self.position(key);
         let start_offset = wanted.kept.start_offset;
-        let is_equal = present.is_some_and(|present| present.offset == start_offset);
+        // A position that is handed back gives up its acknowledgements, even if its start offset is the source's.
+        let is_handed_back = present.zip(mirror).is_some_and(|(present, mirror)| present.writer.is_handed_back(mirror));
+        let is_equal = present.is_some_and(|present| present.offset == start_offset) && !is_handed_back;
         let writer = Writer::of_reset(mirror);
 
         match rule.judge(mirror, present, start_offset) {
