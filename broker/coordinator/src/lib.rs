@@ -19,7 +19,7 @@ pub use codec::own;
 pub use effect::{AppendToken, Effect, Guard, ReplyToken};
 pub use load::LoadError;
 pub use partition::partition_for;
-pub use position::{Position, ResetRule, Verdict, Writer};
+pub use position::{NO_OFFSET, Position, ResetRule, Verdict, Writer};
 pub use reply::{ReplyKind, ReplyTo};
 use shard::Phase;
 pub use shard::{Effects, Shard};

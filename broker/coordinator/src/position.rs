@@ -15,7 +15,8 @@ use crate::codec::{CodecError, int64, put_varint};
 pub(crate) const TAG_WRITER: u64 = 10_200;
 const LINK: u8 = 0;
 const CLIENT: u8 = 1;
-const NO_OFFSET: i64 = -1;
+/// A service that sets this offset removes the position.
+pub const NO_OFFSET: i64 = -1;
 
 /// The last writer of a position.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -49,6 +50,8 @@ pub enum ResetRule {
     Filling,
     /// A missing position stays missing. An equal one is stored again, and one that belongs to the link is replaced.
     Renewing,
+    /// Only those that are handed back go. The wanted offset is [`NO_OFFSET`].
+    Removing,
 }
 
 /// A stored position.
@@ -70,13 +73,13 @@ pub enum Verdict {
 impl ResetRule {
     /// Whether a group whose members read the topics refuses it with NON_EMPTY_GROUP. The link then tries again later.
     pub const fn waits_for_readers(self) -> bool {
-        !matches!(self, Self::Fencing | Self::Following)
+        !matches!(self, Self::Fencing | Self::Following | Self::Removing)
     }
 
     /// `mirror` is the topic's, also after its promotion.
     pub fn judge(self, mirror: Option<&Mirror>, present: Option<Position>, wanted: i64) -> Verdict {
         let Some(present) = present else {
-            return if self == Self::Renewing { Verdict::Keep } else { Verdict::Replace };
+            return if matches!(self, Self::Renewing | Self::Removing) { Verdict::Keep } else { Verdict::Replace };
         };
         let is_reached = present.offset >= wanted;
         let writer = mirror.map_or(present.writer, |mirror| present.presumed_writer(mirror, wanted));
@@ -84,7 +87,8 @@ impl ResetRule {
 
         let stays = match self {
             Self::Fencing => return Verdict::Replace,
-            Self::Filling => return Verdict::Keep,
+            Self::Removing if mirror.is_some_and(|mirror| writer.is_handed_back(mirror)) => return Verdict::Replace,
+            Self::Filling | Self::Removing => return Verdict::Keep,
             Self::Raising => return if is_reached { Verdict::Keep } else { Verdict::Replace },
             Self::Renewing if is_local && present.offset == wanted => return Verdict::Mark(writer),
             Self::Renewing => is_local || mirror.is_some_and(|mirror| mirror.stage == Stage::Promoted),
@@ -219,6 +223,10 @@ mod tests {
             (ResetRule::Filling, Writer::Link, [Keep; 3]),
             (ResetRule::Renewing, MOVED, [Keep, Mark(MOVED), Keep]),
             (ResetRule::Renewing, Writer::Link, [Replace; 3]),
+            (ResetRule::Removing, HANDED_BACK, [Replace; 3]),
+            (ResetRule::Removing, MOVED, [Keep; 3]),
+            (ResetRule::Removing, Writer::Link, [Keep; 3]),
+            (ResetRule::Removing, Writer::Unknown, [Keep; 3]),
             (ResetRule::Fencing, MOVED, [Replace; 3]),
         ] {
             assert_eq!(verdicts(rule, Some(&mirror), writer), expected, "{rule:?} {writer:?}");

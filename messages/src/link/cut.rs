@@ -179,6 +179,10 @@ pub enum CutStep {
     Moved {
         topics: Vec<String>,
     },
+    /// Like [`Self::Moved`], for the positions that clients have committed in earlier copies of these mirrors.
+    HandedBack {
+        topics: Vec<String>,
+    },
     /// The leaders report the transactions that were open at these ends.
     OpenAt {
         ends: Vec<SavedEnd>,

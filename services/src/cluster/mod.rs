@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub use thalweg_coordinator::ResetRule;
 pub use thalweg_coordinator::group::{GroupReset, TopicReset};
+pub use thalweg_coordinator::{NO_OFFSET, ResetRule};
 use thalweg_messages::link::{Cut, CutStep, GroupOffset, Survey};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Link};

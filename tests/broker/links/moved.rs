@@ -96,3 +96,27 @@ fn a_group_keeps_the_position_that_it_has_committed_in_a_mirror_until_it_is_hand
     assert_eq!(groups.map(|group| west.committed(group, "orders")), [Some(4), Some(2), Some(4)]);
     assert_eq!(work(&west, 4), 3);
 }
+
+#[test]
+fn a_position_that_the_source_lacks_is_removed_when_it_is_handed_back() {
+    let start = || one_with(options());
+    let ((_east, east), (_west, west)) = (start(), start());
+    mirrored(&east, &west);
+    west.commit("trial", "orders", 5);
+    west.says("link hand-back east --groups trial", "TOPIC");
+    assert_eq!(west.committed("trial", "orders"), None);
+
+    west.run("link failover east --rehearsal");
+    let groups = ["drill", "billing"];
+    groups.iter().for_each(|group| west.commit(group, "orders", 5));
+    east.commit("billing", "orders", 2);
+    west.run("link follow east --force");
+    becomes([None, Some(2)], || groups.map(|group| west.committed(group, "orders")));
+
+    // A commit in the new copy belongs to this site.
+    west.commit("moved", "orders", 3);
+    west.await_cut();
+    west.run("link promote east --quiet 0s");
+    let positions = ["drill", "billing", "moved"].map(|group| west.committed(group, "orders"));
+    assert_eq!(positions, [None, Some(2), Some(3)]);
+}

@@ -29,14 +29,18 @@ pub fn each_staged(batch: &BatchView<'_>, each: &mut dyn FnMut(&str)) -> Result<
 }
 
 impl GroupShard {
-    /// The durable offsets in these topics that belong to this site. `None` unless the shard is serving.
-    pub fn moved_positions(&self, is_topic: impl Fn(&str) -> bool) -> Option<Vec<MovedPosition>> {
+    /// The durable offsets in these topics whose writers are listed. `None` unless the shard is serving.
+    pub fn moved_positions(
+        &self,
+        is_topic: impl Fn(&str) -> bool,
+        is_listed: fn(Writer, &Mirror) -> bool,
+    ) -> Option<Vec<MovedPosition>> {
         self.check_serving().ok()?;
         let mut moved = Vec::new();
         for (id, group) in &self.groups {
             for (topic, offsets) in group.offsets.iter().filter(|(topic, _)| is_topic(topic)) {
                 let Some(mirror) = self.cx.cluster.mirror(topic) else { continue };
-                for (partition, at) in offsets.iter().filter(|(_, at)| at.writer.has_moved_to(mirror)) {
+                for (partition, at) in offsets.iter().filter(|(_, at)| is_listed(at.writer, mirror)) {
                     moved.push(MovedPosition {
                         group: id.to_string(),
                         is_share: false,
@@ -66,7 +70,7 @@ impl GroupShard {
         let id = own(&reset.group);
         if reset.is_share {
             self.check_no_readers(reset, &|name| topics.iter().any(|topic| topic.name == name))?;
-            if reset.rule == ResetRule::Renewing {
+            if matches!(reset.rule, ResetRule::Renewing | ResetRule::Removing) {
                 return Ok(());
             }
             return self.note_share_reset(&id, topics).map_err(|refusal| refusal.code);
@@ -131,7 +135,7 @@ impl GroupShard {
                 outcome = outcome.and(Err(ErrorCode::UnstableOffsetCommit));
             } else {
                 let key = OffsetKey { group: own(&reset.group), topic: name.clone(), partition: *partition };
-                changes.push(Change::Offset { key, value: Some(value) });
+                changes.push(Change::Offset { key, value: (reset.rule != ResetRule::Removing).then_some(value) });
             }
         }
         outcome

@@ -62,13 +62,18 @@ impl ShareStateShard {
         }
     }
 
-    /// The durable positions in these topics that belong to this site. `None` unless the shard is serving.
-    pub fn moved_positions(&self, image: &ClusterImage, is_topic: impl Fn(&str) -> bool) -> Option<Vec<MovedPosition>> {
+    /// The durable positions in these topics whose clients' marks are listed. `None` unless the shard is serving.
+    pub fn moved_positions(
+        &self,
+        image: &ClusterImage,
+        is_topic: impl Fn(&str) -> bool,
+        is_listed: fn(Writer, &Mirror) -> bool,
+    ) -> Option<Vec<MovedPosition>> {
         self.check_serving().ok()?;
         let mut moved = Vec::new();
         for (key, state) in self.durable.iter().filter(|(_, state)| matches!(state.writer, Writer::Client { .. })) {
             let Some(topic) = image.topic_by_id(key.topic).filter(|topic| is_topic(&topic.name)) else { continue };
-            if topic.mirror.as_ref().is_some_and(|mirror| state.writer.has_moved_to(mirror)) {
+            if topic.mirror.as_deref().is_some_and(|mirror| is_listed(state.writer, mirror)) {
                 moved.push(MovedPosition {
                     group: key.group.to_string(),
                     is_share: true,

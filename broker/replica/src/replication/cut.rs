@@ -9,10 +9,10 @@ use std::time::Duration;
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
 use thalweg_coordinator::share::{self, ShareStateShard};
 use thalweg_coordinator::transaction::{STATE_TOPIC, TopicPartition, TransactionShard};
-use thalweg_coordinator::{Now, partition_for};
+use thalweg_coordinator::{Now, Writer, partition_for};
 use thalweg_messages::link::{Bounds, CommitQuery, CutStep, End, Quorum, Stage, Survey};
 use thalweg_model::internal_topics::SHARE_STATE_TOPIC;
-use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, Mirror, PartitionInfo};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_raft::raft_id;
@@ -102,7 +102,8 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
         CutStep::EndSessions { topics: _ } => {
             here(OFFSETS_TOPIC).into_iter().for_each(|group| report(host, group, true, &mut survey));
         }
-        CutStep::Moved { topics } => report_moved(host, &image, topics, &mut survey).await,
+        CutStep::Moved { topics } => report_moved(host, &image, topics, Writer::has_moved_to, &mut survey).await,
+        CutStep::HandedBack { topics } => report_moved(host, &image, topics, Writer::is_handed_back, &mut survey).await,
         CutStep::Producers { groups } => history::report_producers(host, groups, &mut survey),
         CutStep::OpenAt { ends } => history::report_open(host, ends, &mut survey).await,
     }
@@ -165,17 +166,23 @@ async fn hold(host: &impl CutHost, image: &ClusterImage, id: u64, query: Option<
     }
 }
 
-async fn report_moved(host: &impl CutHost, image: &ClusterImage, topics: &[String], survey: &mut Survey) {
+async fn report_moved(
+    host: &impl CutHost,
+    image: &ClusterImage,
+    topics: &[String],
+    is_listed: fn(Writer, &Mirror) -> bool,
+    survey: &mut Survey,
+) {
     let is_topic = |name: &str| topics.binary_search_by(|topic| topic.as_str().cmp(name)).is_ok();
     for group in replicas_of(host, image, OFFSETS_TOPIC) {
         let hosted = if host.replicas().serves(group) { host.groups(group).await } else { None };
-        let moved = hosted.and_then(|hosted| hosted.shard.borrow().moved_positions(is_topic));
+        let moved = hosted.and_then(|hosted| hosted.shard.borrow().moved_positions(is_topic, is_listed));
         report(host, group, moved.is_some(), survey);
         survey.moved.extend(moved.into_iter().flatten());
     }
     for group in replicas_of(host, image, share::STATE_TOPIC) {
         let hosted = if host.replicas().serves(group) { host.shares(group).await } else { None };
-        let moved = hosted.and_then(|hosted| hosted.shard.borrow().moved_positions(image, is_topic));
+        let moved = hosted.and_then(|hosted| hosted.shard.borrow().moved_positions(image, is_topic, is_listed));
         report(host, group, moved.is_some(), survey);
         survey.moved.extend(moved.into_iter().flatten());
     }

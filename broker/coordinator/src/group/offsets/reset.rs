@@ -19,7 +19,7 @@ use crate::group::effect::{Effect, replies};
 use crate::group::limits::{GROUPS_MAX, STRING_LENGTH_MAX};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
-use crate::{Now, ReplyTo, ResetRule, Writer};
+use crate::{NO_OFFSET, Now, ReplyTo, ResetRule, Writer};
 
 /// The new positions of one group.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -147,7 +147,8 @@ impl GroupShard {
         let name = own(&topic.name);
         for (partition, at) in &topic.offsets {
             let key = OffsetKey { group: group.clone(), topic: name.clone(), partition: *partition };
-            changes.push(Change::Offset { key, value: Some(self.offset_of_reset(topic, at)) });
+            let value = (at.offset != NO_OFFSET).then(|| self.offset_of_reset(topic, at));
+            changes.push(Change::Offset { key, value });
         }
     }
 

@@ -6,6 +6,7 @@ mod brought;
 mod carrier;
 mod decide;
 mod echoes;
+mod leftovers;
 mod level_6;
 mod moved;
 
@@ -13,7 +14,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use futures::future::join;
+use futures::future::join3;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
@@ -114,7 +115,7 @@ pub(crate) async fn read(source: &impl SourceCluster, link: &Link, kinds: &[Grou
 }
 
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
-    join(follow(lead), prune(lead)).await;
+    join3(follow(lead), prune(lead), leftovers::run(lead)).await;
 }
 
 /// Forgets the lapsed and the brought positions that this cluster no longer has.
@@ -212,6 +213,7 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
     }
     let read = read(&lead.control, &lead.link, &KINDS).await?;
     lead.tell(Problem::SourceGroups, read.problem());
+    let removed = leftovers::remove(lead, |stage| stage == Stage::Sealed).await;
 
     let positions = &mut lead.standby.lock().await.positions;
     let loaded = positions.load(lead).await;
@@ -221,7 +223,7 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
 
     let outcome = positions.carry(lead, &read.consumers, &read.shares, &targets.remembered()).await;
     let saved = loaded.and(positions.save(lead).await);
-    Ok(read.failure.or(outcome.failure()).or(saved.err().map(|error| error.to_string())))
+    Ok(read.failure.or(outcome.failure()).or(saved.and(removed).err().map(|error| error.to_string())))
 }
 
 impl Default for Positions {

@@ -7,7 +7,7 @@ use thalweg_messages::link::{Cut, CutStep, GroupOffset, LinkStatus, MovedPositio
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::metadata::{ClusterLevel, Link};
 use thalweg_model::selection::Selection;
-use thalweg_service::cluster::{GroupReset, TopicOffsets};
+use thalweg_service::cluster::{GroupReset, NO_OFFSET, TopicOffsets};
 use thalweg_service::cut::{Covers, ask, partitions};
 
 use super::book::Place;
@@ -22,9 +22,9 @@ const GROUPS_NAMED_MAX: usize = 50;
 /// The positions in some mirrors that belong to this site.
 #[derive(Default)]
 pub(crate) struct Moved {
-    positions: BTreeSet<MovedPosition>,
+    pub(super) positions: BTreeSet<MovedPosition>,
     /// A coordinator whose positions are missing.
-    gap: Option<String>,
+    pub(super) gap: Option<String>,
 }
 
 impl Moved {
@@ -38,7 +38,16 @@ impl Moved {
     }
 
     /// Looks at these mirrors, which may be promoted.
-    pub(crate) async fn find_in(site: &impl Site, link: &Link, mut topics: Vec<String>) -> Self {
+    pub(crate) async fn find_in(site: &impl Site, link: &Link, topics: Vec<String>) -> Self {
+        Self::list(site, link, topics, |topics| CutStep::Moved { topics }).await
+    }
+
+    /// The positions in these mirrors that are handed back, and that the link has not replaced.
+    pub(super) async fn handed_back_in(site: &impl Site, link: &Link, topics: Vec<String>) -> Self {
+        Self::list(site, link, topics, |topics| CutStep::HandedBack { topics }).await
+    }
+
+    async fn list(site: &impl Site, link: &Link, mut topics: Vec<String>, step: fn(Vec<String>) -> CutStep) -> Self {
         let image = site.image();
         topics.sort();
 
@@ -47,7 +56,7 @@ impl Moved {
             return Self::default();
         }
 
-        let findings = ask(site, &image, &site.members().await.up, CutStep::Moved { topics }).await;
+        let findings = ask(site, &image, &site.members().await.up, step(topics)).await;
         let gap = [OFFSETS_TOPIC, SHARE_STATE_TOPIC].into_iter().find_map(|topic| {
             let index = partitions(&image, topic).position(|info| findings.leader(info).is_none())?;
             Some(format!("the leader of {topic}-{index} does not answer"))
@@ -124,7 +133,7 @@ fn has_committed_at_source(position: &MovedPosition, at_source: i64) -> bool {
 }
 
 /// Gives the matching groups the source's positions, and fences their members here. A position that the source lacks
-/// stays until the source has one. Returns the positions as they were.
+/// becomes what it was before the group moved here. Returns the positions as they were.
 pub(crate) async fn hand_back(
     site: &impl Site,
     view: &View,
@@ -142,12 +151,15 @@ pub(crate) async fn hand_back(
     }
 
     let wanted = wanted_positions(site, view).await?;
+    let copied_groups = Selection::parse(&link.spec.groups)?;
     let mut resets = BTreeMap::<(&str, bool), TopicOffsets>::new();
     for position in &positions {
         let groups = if position.is_share { &wanted.shares } else { &wanted.consumers };
         let place = Place { group: &position.group, topic: &position.topic, partition: position.partition };
-        let own = GroupOffset { offset: position.offset, metadata: String::new(), has_epoch: false };
-        let at = place.among(groups).cloned().unwrap_or(own);
+        let is_copied = copied_groups.has(&position.group);
+        let offset = if is_copied { position.moved_at.unwrap_or(NO_OFFSET) } else { position.offset };
+        let earlier = GroupOffset { offset, metadata: String::new(), has_epoch: false };
+        let at = place.among(groups).cloned().unwrap_or(earlier);
 
         let topics = resets.entry((&position.group, position.is_share)).or_default();
         topics.entry(position.topic.clone()).or_default().insert(position.partition, at);
