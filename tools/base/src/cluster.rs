@@ -73,6 +73,17 @@ impl Cluster {
         wait(nodes::all(&mut self.0))
     }
 
+    /// A connection to this node. The brokers' metadata omits a node that is down, so the client takes it for unknown.
+    pub fn node(&mut self, node: i32) -> Result<&mut Connection, Failure> {
+        let Err(error) = self.0.node(node).map(drop) else { return Ok(self.0.node(node)?) };
+
+        let is_unlisted = matches!(error, thalweg_client::Error::UnknownBroker { .. });
+        if is_unlisted && self.nodes().is_ok_and(|(_, nodes)| nodes.iter().any(|known| known.broker_id.0 == node)) {
+            return Err(Failure::new(format!("node {node} is down")).hint("`thalweg cluster members` shows every node"));
+        }
+        Err(error.into())
+    }
+
     /// The administrative state of each node.
     pub fn states(&mut self) -> Result<BTreeMap<i32, NodeState>, Failure> {
         wait(nodes::states(&mut self.0))

@@ -161,7 +161,11 @@ fn check_complete(listing: &Listing) -> Result<(), Failure> {
     if listing.unread.is_empty() {
         return Ok(());
     }
-    let reasons: Vec<String> = listing.unread.iter().map(|(node, why)| format!("node {node}: {why}")).collect();
+    let mut reasons = Vec::new();
+    for (node, why) in &listing.unread {
+        let names_node = why.starts_with(&format!("node {node} "));
+        reasons.push(if names_node { why.clone() } else { format!("node {node}: {why}") });
+    }
     Err(Failure::new(format!("some quarantines are unknown: {}", reasons.join("; "))))
 }
 

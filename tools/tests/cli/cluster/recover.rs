@@ -34,6 +34,14 @@ fn a_partition_is_recovered_only_with_execute() {
     assert_eq!(found.len(), 1, "{report}");
     assert_eq!((&found[0]["node"], &found[0]["end_offset"]), (&json!(left), &json!(3)));
 
+    let is_down = format!("node {lost} is down");
+    eventually(|| {
+        let listed = run(&["quarantine", "list"]);
+        if listed.failed().contains(&is_down) { Ok(()) } else { Err(listed.to_string()) }
+    });
+    assert!(run(&["config", "get", "broker", &lost.to_string()]).failed().contains(&is_down));
+    assert!(run(&["quarantine", "list", "--node", "4711"]).failed().contains("no broker has the id 4711"));
+
     let keep = left.to_string();
     assert!(run(&["cluster", "recover", "pair:0", "--keep", &lost.to_string()]).failed().contains("no live replica"));
     assert!(run(&["cluster", "recover", "pair:0", "--keep", &keep]).ok().contains("nothing was changed"));
