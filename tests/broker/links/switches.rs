@@ -1,8 +1,9 @@
 //! Switches that are refused, repeated or undone, and the state that the serving site keeps.
 
 use super::site::transact;
-use super::{PATIENCE, Site, becomes, numbers, one};
+use super::{PATIENCE, Site, becomes, numbers, one, one_with, options};
 use rdkafka::producer::Producer as _;
+use thalweg_testkit::requests::registry::{record, register};
 
 /// Five records of `orders` have arrived, with a cut.
 pub(super) fn mirrored(source: &Site, standby: &Site) {
@@ -283,4 +284,20 @@ fn no_follow_in_a_chain_makes_a_second_writer_or_a_circle() {
     assert!(first.mirror(&last).contains("`thalweg link follow` makes it a mirror"));
     first.run("link follow east --topics circle");
     last.refuses("link follow east --topics circle --force", "perhaps no site would take any");
+}
+
+/// The source may have been restored, and owe a gap that only its own metadata knows of.
+#[test]
+fn schema_ids_skip_once_after_a_planned_promotion() {
+    let start = || one_with(options().with_registry());
+    let ((source, east), (node, west)) = (start(), start());
+    let copied = register(&source, "orders-value", &record("Order", ""));
+    west.run(&format!("link create east --from {} --topics .* --follow schemas", east.bootstrap));
+    west.await_cut();
+    west.run("link promote east --quiet 0s");
+
+    assert_eq!(register(&node, "orders-value", &record("Order", "")), copied);
+    let first = register(&node, "invoices-value", &record("Invoice", ""));
+    assert!(first > copied + 100_000, "{first}");
+    assert_eq!(register(&node, "refunds-value", &record("Refund", "")), first + 1);
 }

@@ -128,11 +128,11 @@ impl Store {
     pub(crate) fn id_gap(&self, snapshot: &Snapshot) -> Option<IdGap> {
         let topic = self.topic()?;
         let ends_at_fork = last_fork(&topic).is_some_and(|fork| fork.kept_end.0 == snapshot.end);
-        // A planned promotion is no fork, but the site before may have failed over without a change since.
-        let follows_failover = topic.succession.may_lack_records() && topic.succession.copy_end == Some(snapshot.end);
+        // A planned promotion is no fork, but the source may have forked without a change since.
+        let ends_at_switch = topic.succession.copy_end == Some(snapshot.end);
 
         let date = TimestampMs(self.broker.host().date_ms());
-        (ends_at_fork || follows_failover).then(|| IdGap::new(date, Uuid::new_v4().as_fields().0))
+        (ends_at_fork || ends_at_switch).then(|| IdGap::new(date, Uuid::new_v4().as_fields().0))
     }
 
     /// The number of the topic's last fork.
