@@ -66,7 +66,7 @@ impl Core {
     }
 
     /// Like [`Self::ask_shard`], for the result of [`Self::loaded_shard`]. No other task runs before `handle`.
-    pub(super) async fn ask_loaded<S: Kind, K: ReplyKind<Response = S::Response>>(
+    pub async fn ask_loaded<S: Kind, K: ReplyKind<Response = S::Response>>(
         self,
         hosted: Rc<Hosted<S>>,
         handle: impl FnOnce(&mut S, ReplyTo<K>, Now) -> Effects<S>,

@@ -124,11 +124,6 @@ pub struct Succession {
 }
 
 impl Succession {
-    /// Whether records that an earlier site has acknowledged may be missing. A later generation may follow a failover.
-    pub const fn may_lack_records(&self) -> bool {
-        self.has_failed_over || self.generation.0 > 1
-    }
-
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

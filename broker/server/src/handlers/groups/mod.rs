@@ -167,7 +167,7 @@ where
     tell_if(context, group, |_, _| Ok(()), handle).await
 }
 
-/// Like [`tell`], after `check` has passed on the core that owns the shard's partition.
+/// Like [`tell`], if `check` passes on the core that owns the shard's partition. The check and `handle` are one step.
 pub async fn tell_if<K, F>(
     context: &Context,
     group: &str,
@@ -182,8 +182,9 @@ where
     let origin = Origin::of(context);
     let owner = context.core.owner(shard);
     let asked = context.core.on(owner, move |core: Core| async move {
+        let hosted = core.loaded_shard::<GroupShard>(shard).await?;
         check(&core, shard)?;
-        core.ask_shard(shard, move |shard: &mut GroupShard, token, now| handle(shard, &origin.caller(token), now)).await
+        core.ask_loaded(hosted, move |shard, token, now| handle(shard, &origin.caller(token), now)).await
     });
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
