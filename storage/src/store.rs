@@ -308,6 +308,7 @@ impl Store {
             start.index
         );
         let mut log = old.borrow_mut().restart_at_snapshot(start, members.clone());
+        log.installed_at = Some(log.exact_instant());
         let record = if producers.is_empty() && remote.is_none() {
             WalRecord::Snapshot { group, index: start.index, members, descriptor: log.descriptor.encode() }
         } else {
@@ -390,7 +391,8 @@ impl Store {
     /// When the delivery is no longer wanted.
     pub fn install(&self, group: GroupId, delivery: Delivery, members: Bytes) -> LogRef {
         self.logged(group);
-        let log = delivery.install(members);
+        let mut log = delivery.install(members);
+        log.installed_at = Some(log.exact_instant());
         self.inner.wal.append(&WalRecord::Installed { group, state: encode_installed(&log) });
         self.inner.replace_log(group, log)
     }

@@ -93,6 +93,9 @@ impl PartitionLog {
         connected_at: Instant,
         elected_at: Option<Instant>,
     ) -> Result<(), Superseded> {
+        if Some(connected_at) < self.installed_at {
+            return Err(Superseded);
+        }
         self.producers.admit_connection(id, epoch, connected_at, elected_at)
     }
 

@@ -137,6 +137,8 @@ pub struct PartitionLog {
     tail: Tail,
     pub(crate) terms: Terms,
     pub(crate) producers: ProducerState,
+    /// When another replica's state replaced this log. It knows no aborts from before that.
+    pub(crate) installed_at: Option<Instant>,
     /// The producer state at `flushed`, with each producer's newest batch, for the `.snapshot` files.
     flushed_producers: ProducerState,
     /// The transaction state at `commit`.
@@ -201,6 +203,7 @@ impl PartitionLog {
             tail: Tail::default(),
             terms,
             producers: ProducerState::default(),
+            installed_at: None,
             flushed_producers: ProducerState::default(),
             transactions: Transactions::default(),
             flushed_transactions: Transactions::default(),

@@ -12,6 +12,7 @@
 //! **Invariant:** the segments of a parked log do not change, so both cores' copies of its state are valid.
 
 use std::rc::Rc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use thalweg_protocol::ProducerId;
@@ -32,8 +33,9 @@ use crate::types::GroupId;
 pub struct ParkedLog {
     /// The state in the checkpoint's encoding.
     pub(super) encoded: Bytes,
-    /// The part that no checkpoint has.
+    /// No checkpoint has this, nor the next field.
     pub(super) aborts: Vec<(ProducerId, Aborts)>,
+    pub(super) installed_at: Option<Instant>,
 }
 
 pub(super) struct Parked {
@@ -80,7 +82,11 @@ impl Store {
         let (mut log, mut state) = (log.borrow_mut(), Rope::new());
         log.encode_state(&mut state);
         log.end();
-        let state = ParkedLog { encoded: state.into_bytes(), aborts: log.producers.all_aborts() };
+        let state = ParkedLog {
+            encoded: state.into_bytes(),
+            aborts: log.producers.all_aborts(),
+            installed_at: log.installed_at,
+        };
         inner.logs.borrow_mut().remove(&group);
         inner
             .parked
@@ -114,6 +120,7 @@ impl Store {
             let mut log =
                 log.unwrap_or_else(|error| unreachable!("group {group} was encoded by this process: {error}"));
             state.aborts.into_iter().for_each(|(id, aborts)| log.producers.set_aborts(id, aborts));
+            log.installed_at = state.installed_at;
             (log.direct, log.disk_state.incomplete) = (direct, true);
             inner.replace_log(group, log);
         }

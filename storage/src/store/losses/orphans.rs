@@ -184,7 +184,8 @@ impl Store {
 
         let mut state = Rope::new();
         log.borrow().encode_state(&mut state);
-        let taken = self.take_parked(group, ParkedLog { encoded: state.into_bytes(), aborts: Vec::new() }).await;
+        let parked = ParkedLog { encoded: state.into_bytes(), aborts: Vec::new(), installed_at: None };
+        let taken = self.take_parked(group, parked).await;
         self.resume(group);
         if !matches!(taken, Ok(true)) {
             // A checkpoint may have the log all the same, so its removal needs a record.

@@ -1,6 +1,9 @@
 //! A snapshot replaces a log atomically: a crash leaves the old log or the new one.
 
+use thalweg_protocol::{ProducerEpoch, ProducerId};
+
 use super::*;
+use crate::log::producers::Superseded;
 
 const GROUP: GroupId = GroupId(1);
 const MEMBERS: &[u8] = b"members of the snapshot";
@@ -51,6 +54,24 @@ fn the_log_continues_after_a_snapshot_and_its_old_files_are_deleted() {
     let log = running.store.log(GROUP).unwrap();
     check(&log, 200);
     assert_eq!(running.run(read_all(&log)), bytes);
+}
+
+#[test]
+fn a_connection_from_before_a_snapshot_may_predate_an_abort() {
+    let sim = SimDisk::new(1);
+    let older = sim.disk().instant().checked_sub(std::time::Duration::from_millis(1)).unwrap();
+    let mut running = replaced(&sim, 0);
+    let store = running.store.clone();
+    let admit = |connected_at| {
+        store.log(GROUP).unwrap().borrow_mut().admit_connection(ProducerId(7), ProducerEpoch(0), connected_at, None)
+    };
+    assert_eq!(admit(older), Err(Superseded));
+    assert_eq!(admit(sim.disk().instant()), Ok(()));
+
+    running.settle();
+    running.run(store.park(GROUP)).unwrap().unwrap();
+    store.resume(GROUP).unwrap();
+    assert_eq!(admit(older), Err(Superseded));
 }
 
 #[test]
