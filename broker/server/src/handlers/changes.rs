@@ -140,8 +140,8 @@ impl Changes {
     }
 }
 
-/// Brings the image up to date, for a request that names a broker which may just have joined. If that fails, the
-/// request's validation reports the missing broker.
+/// Brings the image up to date, for a request that depends on a recent change such as a broker's joining. If that
+/// fails, the request's validation or its proposal reports the cause.
 pub async fn catch_up(core: &Core) {
     let _ = make_current(core).await;
 }

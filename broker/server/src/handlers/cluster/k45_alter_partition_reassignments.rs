@@ -39,8 +39,8 @@ pub(crate) async fn handle(
     context: Context,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    let (is_behind, request) = context.compute(0, move |view| (is_behind(view, &request), request)).await;
-    if is_behind {
+    // The plan checks brokers and replication factors, which may just have changed.
+    if context.check_cluster(Operation::Alter).is_ok() {
         catch_up(&context.core).await;
     }
     let Plan { mut response, changes, slots } = context.compute(0, move |view| plan(view, &request)).await;
@@ -54,13 +54,6 @@ pub(crate) async fn handle(
     };
     changes.commit(&context.core, fail).await;
     response
-}
-
-/// Whether a permitted request names a broker that is missing from this node's image.
-fn is_behind(view: &View, request: &AlterPartitionReassignmentsRequest) -> bool {
-    let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
-    let mut replicas = partitions.filter_map(|partition| partition.replicas.as_ref()).flatten();
-    view.is_allowed_to_cluster(Operation::Alter) && replicas.any(|node| !view.image.brokers.contains_key(&node.0))
 }
 
 fn plan(view: &View, request: &AlterPartitionReassignmentsRequest) -> Plan {
