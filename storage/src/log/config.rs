@@ -27,6 +27,9 @@ pub struct LogConfig {
     pub compact_enabled: bool,
     /// Compaction leaves the segments alone that end after this offset. A mirror may still be rewound to it.
     pub compact_before: i64,
+    /// The newest segment is sealed and compacted once `max.compaction.lag.ms` has passed for it. Replicas roll at
+    /// different offsets, so one of them could otherwise keep a value for ever that the others have erased.
+    pub compacts_newest: bool,
     /// Batches arrive many at a time, as a mirror's do. The first of them then already gather for a direct append.
     pub has_bulk_appends: bool,
     /// A commit counts as an abort in `producers::Aborts`. This is for a log whose transactional batches have no
@@ -67,6 +70,7 @@ impl Default for LogConfig {
             delete_enabled: true,
             compact_enabled: false,
             compact_before: i64::MAX,
+            compacts_newest: false,
             has_bulk_appends: false,
             notes_commits: false,
             min_cleanable_dirty_ratio: 0.5,

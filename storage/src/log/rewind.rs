@@ -113,6 +113,7 @@ impl PartitionLog {
         (self.high_watermark, self.exposed, self.expired_end) = (offset, KafkaOffset::ZERO, KafkaOffset::ZERO);
         self.compaction.reach = self.compaction.reach.min(rewind.stable_offset());
         self.compaction.earlier_reach = self.compaction.earlier_reach.min(rewind.stable_offset());
+        self.compaction.earlier_sealed_end = self.compaction.earlier_sealed_end.min(rewind.stable_offset());
         self.log_start = self.log_start.min(offset);
         self.replicated_start = self.replicated_start.min(offset);
 

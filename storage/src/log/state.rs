@@ -214,7 +214,10 @@ impl PartitionLog {
     fn restore_segments(&mut self, decoded: Vec<(Segment, Option<Integrity>)>) {
         let rewritten = decoded.iter().rev().find(|(segment, _)| segment.rewritten.generation > 0);
         let rewritten_up_to = rewritten.map_or(KafkaOffset::ZERO, |(segment, _)| segment.content.next_offset);
-        // No pass reads the newest segment's keys.
+        let sealed = decoded.iter().rev().find(|(segment, _)| segment.active.is_none());
+        self.compaction.earlier_sealed_end =
+            sealed.map_or(KafkaOffset::ZERO, |(segment, _)| segment.content.next_offset);
+        // Without `compacts_newest`, no pass reads the newest segment's keys.
         self.compaction.earlier_reach = decoded.last().map_or(KafkaOffset::ZERO, |(newest, _)| newest.base_offset);
         for (mut segment, integrity) in decoded {
             if let Some(Integrity { is_suspect }) = integrity {

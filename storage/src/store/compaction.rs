@@ -12,7 +12,7 @@ use super::{Inner, Store};
 use crate::Stride;
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
-use crate::log::{Cleanable, CompactionBudget, FlushMode, LogRef, compact, contain, flush};
+use crate::log::{Cleanable, CompactionBudget, FlushMode, LogRef, compact, contain, flush, seal_overdue};
 use crate::time::Moment;
 use crate::types::GroupId;
 
@@ -111,7 +111,7 @@ impl Store {
     async fn compact_at(&self, now: Moment) -> Result<(), StorageError> {
         let inner = &self.inner;
         let _guard = inner.compactor.gate.pass().await;
-        inner.flush_compacted().await?;
+        inner.flush_compacted(now).await?;
         let (mut tried, mut changed) = (HashSet::new(), false);
         while !inner.closing.get() {
             let Some(log) = inner.dirtiest(now, &tried) else { break };
@@ -146,12 +146,16 @@ impl Inner {
     }
 
     /// Flushes the compacted logs. Their committed entries may roll a segment, which makes it eligible for compaction.
-    async fn flush_compacted(&self) -> Result<(), StorageError> {
+    /// So does an overdue segment's seal.
+    async fn flush_compacted(&self, now: Moment) -> Result<(), StorageError> {
         let mut stride = Stride::default();
         for log in self.compacted_logs() {
             stride.advance().await;
             if log.borrow().flushable_bytes() > 0 {
                 contain(&log, flush(&log, FlushMode::FullBlocks)).await?;
+            }
+            if log.borrow().must_seal_for_compaction(now) {
+                contain(&log, seal_overdue(&log, now)).await?;
             }
         }
         Ok(())

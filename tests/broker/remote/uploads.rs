@@ -135,14 +135,16 @@ fn an_erased_value_is_in_no_later_backup() {
 }
 
 /// Node 1 erases a value and stops. The other nodes' cleaners pause for an hour. Returns the store with a later backup.
-fn back_up_after_erasure_and_election(is_uploaded_before: bool) -> tempfile::TempDir {
+/// With a long `segment_ms`, the value is in every replica's active segment.
+fn back_up_after_erasure_and_election(is_uploaded_before: bool, segment_ms: u32) -> tempfile::TempDir {
     let dir = scratch_dir();
     let options = in_dir(dir.path()).cores(1).settings(&[NO_CUTS, "default.replication.factor=3"]);
     let slow_cleaner = |id| Vec::from_iter((id != 1).then(|| "log.cleaner.backoff.ms=3600000".to_owned()));
     let mut cluster = Cluster::start_with::<3>(options, slow_cleaner);
     cluster.nodes.iter().for_each(|node| node.await_brokers(3));
     let site = Site::at(&cluster.bootstrap());
-    site.run("topic create people -c cleanup.policy=compact -c segment.ms=1 -c min.compaction.lag.ms=3600000");
+    let lag = "-c min.compaction.lag.ms=3600000";
+    site.run(&format!("topic create people -c cleanup.policy=compact -c segment.ms={segment_ms} {lag}"));
     site.run("topic alter people --set max.compaction.lag.ms=3600000");
     eventually(|| site.try_run("elect people --to 1"));
     becomes(Some(vec![1]), || site.leaders("people"));
@@ -164,7 +166,7 @@ fn back_up_after_erasure_and_election(is_uploaded_before: bool) -> tempfile::Tem
 
 #[test]
 fn a_successor_erases_before_its_first_upload() {
-    let store = back_up_after_erasure_and_election(false);
+    let store = back_up_after_erasure_and_election(false, 1);
 
     let has_secret = |bytes: Vec<u8>| bytes.windows(SECRET.len()).any(|text| text == SECRET.as_bytes());
     let objects = stored(store.path(), "objects");
@@ -174,7 +176,16 @@ fn a_successor_erases_before_its_first_upload() {
 
 #[test]
 fn a_successor_erases_what_its_predecessor_has_uploaded() {
-    let store = back_up_after_erasure_and_election(true);
+    let store = back_up_after_erasure_and_election(true, 1);
+
+    let (_node, site) = one_with(in_dir(store.path()).settings(&[NO_CUTS, "log.cleaner.enable=false"]));
+    site.run("cluster restore --backup later");
+    assert_eq!(site.read("people", 0)[0], "later");
+}
+
+#[test]
+fn a_successor_erases_a_value_in_its_active_segment() {
+    let store = back_up_after_erasure_and_election(true, 3_600_000);
 
     let (_node, site) = one_with(in_dir(store.path()).settings(&[NO_CUTS, "log.cleaner.enable=false"]));
     site.run("cluster restore --backup later");

@@ -220,6 +220,8 @@ impl Partition {
         self.forks.revivals = info.forks.own().filter(|fork| fork.offset < fork.kept_end).copied().collect();
         let mut log_config = self.held_for_link(settings::log_config(&self.config));
         log_config.notes_commits = matches!(OwnTopic::of(topic), Some(OwnTopic::Offsets));
+        // Cuts read the recent history of the coordinators' logs.
+        log_config.compacts_newest = OwnTopic::of(topic).is_none() && log_config.max_compaction_lag_ms < i64::MAX;
         self.log.borrow_mut().set_config(log_config);
         self.adopt_leadership(info);
         self.replicas.clone_from(&info.replicas);

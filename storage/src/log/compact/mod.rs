@@ -4,7 +4,8 @@
 //! the map's end through a pure [`filter`]. The next pass continues from there. Offsets never change, so removed
 //! records leave gaps.
 //!
-//! - **Invariant:** the newest segment is never compacted.
+//! - **Invariant:** the newest segment is compacted only if it is sealed and overdue. The last batch of a pass keeps
+//!   its header, so the log's end stays.
 //! - **Invariant:** only transactions whose end is in the log are compacted, or aborted records would replace earlier
 //!   ones.
 //! - **Invariant:** segments are replaced oldest first, so a tombstone outlasts the records that it deletes.
@@ -221,6 +222,25 @@ pub(crate) async fn compact(
     Ok((done.segments_before > 0).then_some(done))
 }
 
+/// Seals the active segment if its compaction is overdue, because an idle log has no later batch that would.
+///
+/// # Errors
+/// When the disk fails or is full, or the segment is damaged.
+pub(crate) async fn seal_overdue(log: &LogRef, now: Moment) -> Result<(), StorageError> {
+    let gate = log.borrow().writing.clone();
+    let _guard = gate.pass().await;
+    if !log.borrow().must_seal_for_compaction(now) {
+        return Ok(());
+    }
+
+    log.borrow().check_drive()?;
+    match super::flush::roll(log).await {
+        // The replica was removed during the write, so the failure is harmless.
+        Err(_) if log.borrow().disk_state.removed => Ok(()),
+        sealed => sealed,
+    }
+}
+
 /// Removes the files of a pass that a crash interrupted.
 async fn tidy(log: &LogRef) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
@@ -278,8 +298,9 @@ impl super::PartitionLog {
     /// stays alone, because the next pass rewrites it again.
     fn groups_before(&self, up_to: KafkaOffset) -> Vec<Group> {
         let mut groups: Vec<Group> = Vec::new();
-        let last = self.segments.len().saturating_sub(1);
-        for segment in self.segments.iter().take(last).take_while(|segment| segment.base_offset < up_to) {
+        for segment in
+            self.segments.iter().take_while(|segment| segment.active.is_none() && segment.base_offset < up_to)
+        {
             let cleaned = segment.content.next_offset <= up_to;
             let fits = groups.last().is_some_and(|group| group.cleaned && cleaned && self.fits(group, segment));
             match groups.last_mut().filter(|_| fits) {

@@ -47,11 +47,11 @@ impl PartitionLog {
             return None;
         }
         let cleaned = self.segments.iter().take_while(|segment| segment.rewritten.cleaned).count();
-        // The newest segment is never compacted, even if it is sealed, so the log's end is preserved.
-        let last = self.segments.len().checked_sub(1)?;
-        let dirty = self.segments.iter().take(last).skip(cleaned);
-        let is_held = |segment: &Segment| segment.content.next_offset.0 > self.config.compact_before;
-        let segments = cleaned + dirty.take_while(|it| !self.is_too_young(it, now) && !is_held(it)).count();
+        let newest = self.segments.back()?;
+        let includes_newest = newest.active.is_none() && self.is_newest_overdue(now);
+        let candidates = self.segments.len() - usize::from(!includes_newest);
+        let dirty = self.segments.iter().take(candidates).skip(cleaned);
+        let segments = cleaned + dirty.take_while(|segment| !self.is_spared(segment, now)).count();
         let dirty = || self.segments.iter().take(segments).skip(cleaned);
         let base = dirty().next()?.base_offset;
         let (clean_bytes, dirty_bytes) = (bytes_of(self.segments.iter().take(cleaned)), bytes_of(dirty()));
@@ -64,6 +64,26 @@ impl PartitionLog {
             dirty_ratio: dirty_bytes as f64 / (clean_bytes + dirty_bytes) as f64,
             overdue: self.is_overdue(dirty(), now),
         })
+    }
+
+    /// Whether only its seal keeps the active segment from a compaction that is overdue.
+    pub(crate) fn must_seal_for_compaction(&self, now: Moment) -> bool {
+        let is_intact = self.is_usable_in_place() && !self.shared.damages.has(self.group);
+        let may_seal = self.active_segment().is_some() && self.may_seal() && !self.is_rewinding();
+        self.is_newest_overdue(now) && is_intact && may_seal
+    }
+
+    fn is_newest_overdue(&self, now: Moment) -> bool {
+        if !self.config.compact_enabled || !self.config.compacts_newest {
+            return false;
+        }
+        let Some(newest) = self.segments.back() else { return false };
+        self.is_overdue(std::iter::once(newest), now) && !self.is_spared(newest, now)
+    }
+
+    /// Whether `min.compaction.lag.ms`, or a mirror's possible rewind, keeps compaction away from the segment.
+    fn is_spared(&self, segment: &Segment, now: Moment) -> bool {
+        self.is_too_young(segment, now) || segment.content.next_offset.0 > self.config.compact_before
     }
 
     /// The log holds only the newest record of each key, and no aborted records, up to this offset.
@@ -86,11 +106,15 @@ impl PartitionLog {
     /// Only records before this offset have ever replaced earlier ones. A pass that ends early has used the keys of
     /// segments that it has not rewritten.
     pub fn compacted_up_to(&self) -> KafkaOffset {
-        let reach = self.compaction.reach.max(self.compaction.earlier_reach);
+        let mut reach = self.compaction.reach.max(self.compaction.earlier_reach);
+        if self.config.compacts_newest {
+            reach = reach.max(self.compaction.earlier_sealed_end);
+        }
         self.rewritten_up_to().map_or(KafkaOffset::ZERO, |end| end.max(reach))
     }
 
-    /// The most that [`Self::compacted_up_to`] can become without a flush: through a pass in progress, or a restart.
+    /// The most that [`Self::compacted_up_to`] can become before the next seal: through a pass in progress, or a
+    /// restart. Without a flush, a mirror that may be rewound seals nothing beyond its `compact_before`.
     pub fn compactable_up_to(&self) -> KafkaOffset {
         let sealed = self.segments.iter().rev().find(|segment| segment.active.is_none());
         sealed.map_or(KafkaOffset::ZERO, |segment| segment.content.next_offset).max(self.compacted_up_to())
@@ -111,8 +135,9 @@ impl PartitionLog {
     /// Whether an earlier leader may have compacted further: a pass is due, or its batches may yet seal a segment.
     pub fn is_compaction_due(&self) -> bool {
         let may_seal = self.flushable_bytes > 0 && self.flushed.term < self.last_term();
-        let cleanable = self.cleanable_when_released(self.shared.read_clocks());
-        may_seal || cleanable.is_some_and(|cleanable| self.is_worth_compacting(&cleanable))
+        let now = self.shared.read_clocks();
+        let is_due = self.cleanable_when_released(now).is_some_and(|cleanable| self.is_worth_compacting(&cleanable));
+        may_seal || is_due || self.must_seal_for_compaction(now)
     }
 
     /// The number of passes that have compacted all that open transactions allow, while this log is open.

@@ -29,6 +29,8 @@ pub(crate) struct CompactionState {
     /// The end of the keys that passes have used since the log was opened, and the most that it can have been before.
     pub(in crate::log) reach: KafkaOffset,
     pub(in crate::log) earlier_reach: KafkaOffset,
+    /// Like `earlier_reach`, for a log whose passes may include the newest segment.
+    pub(in crate::log) earlier_sealed_end: KafkaOffset,
     /// Segments that were merged into others or are uploaded, and whose files a checkpoint may still refer to.
     merged: Vec<KafkaOffset>,
     /// Counts the replacements.
@@ -90,7 +92,7 @@ impl PartitionLog {
         let first = self.segments.iter().position(|segment| segment.base_offset == fresh.base_offset);
         let Some(first) = first.filter(|_| !self.disk_state.removed) else { return false };
         let has_changed = sources.iter().any(|source| source.identity.is_retired());
-        if has_changed || first + sources.len() >= self.segments.len() || self.shared.damages.has(self.group) {
+        if has_changed || first + sources.len() > self.segments.len() || self.shared.damages.has(self.group) {
             return false;
         }
         self.swap(first..first + sources.len(), vec![fresh]);

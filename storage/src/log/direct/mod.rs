@@ -181,7 +181,7 @@ impl PartitionLog {
         self.is_usable_in_place() && !is_compacted
     }
 
-    fn is_usable_in_place(&self) -> bool {
+    pub(super) fn is_usable_in_place(&self) -> bool {
         let state = &self.disk_state;
         let is_usable = !(state.removed || state.lost || state.unwritable) && self.direct.unread.is_empty();
         is_usable && state.moving.is_none() && !self.direct.has_moved

@@ -52,6 +52,33 @@ fn compaction_keeps_the_latest_record_of_each_key_and_skips_the_active_segment()
 }
 
 #[test]
+fn an_overdue_newest_segment_is_compacted_without_a_later_write() {
+    let sim = SimDisk::new(1);
+    let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
+    let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
+    let config = || LogConfig { compacts_newest: true, max_compaction_lag_ms: 5000, ..compacted() };
+
+    // The newest record was written after 4 s.
+    log.borrow_mut().set_config(config());
+    compact_at(&mut running, 9000);
+    assert_eq!(offsets(&mut running, &log), [1, 3, 4]);
+
+    log.borrow_mut().set_config(LogConfig { compact_before: 4, ..config() });
+    compact_at(&mut running, 9001);
+    assert_eq!(log.borrow().compactable_up_to(), KafkaOffset(4), "a mirror may still be rewound");
+
+    log.borrow_mut().set_config(config());
+    compact_at(&mut running, 9001);
+    assert_eq!(offsets(&mut running, &log), [3, 4]);
+    assert!(!is_due(&log, TimestampMs(NOW.0 + 9001)));
+
+    running.close();
+    let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
+    let log = filled(&mut running, &["c"]);
+    assert_eq!(offsets(&mut running, &log), [3, 4, 5], "the log continues at its end");
+}
+
+#[test]
 fn compacted_files_get_kafka_names_after_a_checkpoint() {
     let sim = SimDisk::new(1);
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
