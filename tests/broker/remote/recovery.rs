@@ -405,6 +405,33 @@ fn a_recovery_finds_an_earlier_cut_and_can_give_up_a_restored_topics_seed() {
 
 #[test]
 #[ignore = "long form: .ci/full remote"]
+fn an_unclean_election_leaves_the_groups_offsets_to_the_operator() {
+    let store = scratch_dir();
+    let settings = ["offsets.topic.num.partitions=1", "unclean.leader.election.enable=true"];
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&settings));
+    site.run("topic create orders");
+    site.write("orders", &numbers(0..5));
+    site.commit("billing", "orders", 1);
+    await_cut(&site);
+    eventually(|| site.try_run("cluster health"));
+
+    cluster.node(3).stop();
+    site.commit("billing", "orders", 4);
+    eventually(|| site.try_run("backup create whole"));
+    for lost in [1, 2] {
+        cluster.node(lost).kill9();
+    }
+
+    cluster.node(3).spawn();
+    let kept = Site::at(cluster.node(3).bootstrap());
+    eventually(|| kept.try_run("cluster recover --metadata --keep 3 --execute"));
+
+    cluster.get(3).await_log("a cut may have later offsets");
+    kept.refuses("cluster recover __consumer_offsets:0 --keep 3 --execute", "`--accept missing-offsets`");
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
 fn an_unclean_election_takes_what_its_replica_lacks_from_the_store() {
     let store = scratch_dir();
     let (mut cluster, site) = three_with(in_dir(store.path()).settings(&["unclean.leader.election.enable=true"]));

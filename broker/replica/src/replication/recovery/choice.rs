@@ -65,6 +65,11 @@ pub enum Refusal {
          `thalweg cluster recover` with --without-store gives up the records that only the store has"
     )]
     AwaitsStore,
+    #[error(
+        "a cut may have later offsets of this partition's groups, which an unclean election would lose; \
+         `thalweg cluster recover` with --keep compares them"
+    )]
+    OffsetsInCuts,
 }
 
 /// The places from which a recovered partition takes its records.

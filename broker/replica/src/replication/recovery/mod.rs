@@ -15,6 +15,7 @@ mod unclean_topics;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, MEMBER_COMMANDS_MAX};
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
@@ -157,7 +158,15 @@ async fn begin(host: &impl ReplicaHost, group: GroupId, node: Option<i32>, sourc
     {
         return Err(Refusal::Unreachable(*silent));
     }
+
+    let is_election = node.is_none();
     let node = choice::choose(info, &holdings, node)?;
+    // These logs cannot continue from the store, so only an operator can bring a cut's offsets back.
+    let has_offsets = matches!(&**topic, OFFSETS_TOPIC | SHARE_STATE_TOPIC);
+    if is_election && has_offsets && image.remote.cut_interval_ms().is_some() {
+        return Err(Refusal::OffsetsInCuts);
+    }
+
     let command = choice::command(&image, group, node, &holdings, sources)?;
     tracing::warn!(%topic, partition = index.0, node, replicas = ?info.replicas, "unclean election: keeping only this replica; records that it lacks are lost");
     host.submit(vec![command]).await.map_err(Refusal::Unconfirmed)?;
