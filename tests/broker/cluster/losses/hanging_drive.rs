@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use rdkafka::producer::FutureRecord;
 use thalweg_protocol::ErrorCode;
 use thalweg_testkit::{Broker, Cluster, FailingDrive, Options, eventually, have, scratch_dir, soon, try_operate};
 
 use crate::cluster::client::{create_topic, leader, producer, read, send};
-use crate::cluster::moves::reassign::reassign_topic;
+use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
 use crate::consumer::Consumer;
 
 const TOPIC: &str = "hangs";
@@ -84,6 +85,36 @@ fn only_the_drive_of_the_write_ahead_log_hangs_under_write_caching() {
 fn only_a_drive_without_a_write_ahead_log_hangs() {
     let both = |hanging: &Path, healthy: &Path| format!("log.dirs={},{}", healthy.display(), hanging.display());
     leaderships_leave_and_return(options().cores(1), both);
+}
+
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn a_recovery_does_not_trust_an_end_that_is_only_in_memory() {
+    if !have("hanging-drive", FailingDrive::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let drive = FailingDrive::mount(dir.path());
+    let own = format!("log.dirs={}", drive.path().join("data").display());
+    // Five nodes keep the controller's majority without the partition's two.
+    let mut cluster =
+        Cluster::start_with::<5>(options().cores(1), |id| if id == 1 { vec![own.clone()] } else { Vec::new() });
+    let bootstrap = cluster.bootstrap();
+    create_topic(&bootstrap, TOPIC, 1, 2);
+    soon(|| (reassign_topic(cluster.get(3), TOPIC, Some(&[1, 2])) == 0).then_some(()));
+    await_replicas_of(cluster.node(3), TOPIC, &[1, 2]);
+    let writer = producer(&bootstrap);
+    send(&writer, TOPIC, 0, "before");
+
+    let _hang = drive.hang();
+    assert!(writer.send_result(FutureRecord::<(), str>::to(TOPIC).partition(0).payload("in memory")).is_ok());
+    soon(|| (cluster.get(1).metric("thalweg_drive_stalled") == 1).then_some(()));
+    cluster.node(2).kill9();
+
+    eventually(|| {
+        let preview = try_operate(cluster.get(3).bootstrap(), "cluster recover")?;
+        if preview.contains("on a dead drive") { Ok(()) } else { Err(preview) }
+    });
 }
 
 #[test]
