@@ -61,7 +61,7 @@ impl Topic {
 }
 
 impl ClusterImage {
-    /// Whether a topic of this name was promoted by the link, and deleted since.
+    /// Whether a topic of this name was promoted or failed over by the link, and deleted since.
     pub fn has_moved(&self, link: &str, topic: &str) -> bool {
         !self.moved.is_empty() && self.moved.contains_key(&MovedName { link: link.to_owned(), topic: topic.to_owned() })
     }
@@ -86,14 +86,16 @@ impl ClusterImage {
 
     pub(in crate::metadata) fn note_deleted_topic(&mut self, topic: &Topic) {
         let Some(mirror) = topic.mirror.as_deref() else { return };
-        if mirror.stage != Stage::Promoted || self.level < ClusterLevel::SAFEGUARDS {
+        // A failover owes its fence from its first step on.
+        let is_switched = mirror.stage == Stage::Promoted || topic.is_failed_over();
+        if !is_switched || self.level < ClusterLevel::SAFEGUARDS {
             return;
         }
 
         let name = MovedName { link: mirror.link.clone(), topic: topic.name.to_string() };
         let by = if topic.fence.is_some() {
             MovedBy::LaterSwitch
-        } else if topic.succession.has_failed_over {
+        } else if topic.is_failed_over() {
             MovedBy::Failover
         } else {
             MovedBy::Promotion

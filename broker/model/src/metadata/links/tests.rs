@@ -340,3 +340,18 @@ fn a_deleted_topic_owes_its_fence_until_that_is_set_or_the_link_has_another_sour
     image.apply(LinkChange::Follow { link, mirrors: Vec::new(), as_of: since }.into()).unwrap();
     assert!(owed(&image).is_empty());
 }
+
+#[test]
+fn a_topic_that_is_deleted_during_its_failover_owes_its_fence() {
+    for stage in [Stage::Abandoned, Stage::Cutting] {
+        let mut image = at_level_7([create(1), add(), advance(Stage::Following, stage)]);
+        let since = MetadataVersion(image.version);
+        let owed = SourceFence::Owed { since };
+        apply_all(&mut image, [LinkChange::SetSourceFence { topics: vec![TOPIC], fence: Some(owed), as_of: since }]);
+        image.apply(Command::DeleteTopic { id: TOPIC }).unwrap();
+
+        let left = LeftSource { id: TOPIC, generation: TopicGeneration(0), is_handed_on: false, fence: owed };
+        assert_eq!(image.unfenced_sources("east").map(|source| source.left).collect::<Vec<_>>(), [left]);
+        assert_eq!(image.moved_names("east").collect::<Vec<_>>(), [("t", MovedBy::Failover)]);
+    }
+}
