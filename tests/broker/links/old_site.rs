@@ -186,3 +186,20 @@ fn a_promotion_needs_consent_to_leave_a_topic_behind_that_a_rehearsal_has_delete
 
     west.refuses("link promote east", "the source's `orders` would stay behind");
 }
+
+#[test]
+fn a_rehearsal_that_becomes_a_failover_fences_the_source_of_a_topic_that_it_has_deleted() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal");
+    west.run("topic delete orders");
+    assert!(!west.run("link status").contains(UNFENCED));
+
+    west.refuses("link failover east --topics orders", "the source still serves it");
+    east.write("orders", &numbers(5..6));
+
+    west.run("link failover east --accept live-source");
+    becomes(true, || is_fenced(&east, "orders"));
+    await_settled(&west);
+}

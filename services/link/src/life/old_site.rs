@@ -76,7 +76,7 @@ impl<'a> OldSite<'a> {
         match fence {
             SourceFence::Owed { since } => Verdict::Fence(since),
             SourceFence::Withheld => Verdict::Withhold(Rival::Earlier),
-            SourceFence::Settled => Verdict::Settle,
+            SourceFence::Settled | SourceFence::Rehearsed => Verdict::Settle,
         }
     }
 

@@ -170,7 +170,9 @@ async fn switch(site: &impl Site, request: &Switch) -> Result<SwitchPlan> {
 
     let selected: Vec<Seen<'_>> =
         view.mirrors().filter(|seen| selection.as_ref().is_none_or(|it| it.has(&seen.topic.name))).collect();
-    if selected.is_empty() && selection.is_some() {
+    let fences_deleted = matches!(request.kind, SwitchKind::Failover { is_rehearsal: false, .. })
+        && !old_site::deleted_topics(&view, selection.as_ref()).is_empty();
+    if selected.is_empty() && selection.is_some() && !fences_deleted {
         return Err(Refusal::NoSuchMirror(request.name.clone()).into());
     }
     if let Some(seen) = selected.iter().find(|seen| seen.mirror.stage == Stage::Returning) {

@@ -3,10 +3,11 @@
 use thalweg_messages::link::{LinkState, MetadataVersion};
 use thalweg_messages::loss::Loss;
 use thalweg_model::metadata::{ClusterLevel, LinkChange, SourceFence};
+use thalweg_model::selection::Selection;
 
 use super::Switching;
 use super::failover::is_unswitched;
-use super::losses::live_source::{self, LiveSource};
+use super::losses::live_source::{self, LeavingTopic, LiveSource};
 use crate::status::{Seen, View};
 use crate::{Result, Site};
 
@@ -15,7 +16,24 @@ pub(super) struct Fencing<'a> {
     is_rehearsal: bool,
     /// The mirrors that this command leaves their sources with.
     leaving: Vec<Seen<'a>>,
+    /// The deleted topics whose sources it fences.
+    deleted: Vec<LeavingTopic<'a>>,
     source: LiveSource,
+}
+
+/// The topics that were deleted after a failover which has left their sources open. A real failover takes them too.
+pub(super) fn deleted_topics<'a>(view: &'a View, selection: Option<&Selection>) -> Vec<LeavingTopic<'a>> {
+    let mut topics = Vec::new();
+    if view.link.state == LinkState::Turned {
+        return topics;
+    }
+
+    for source in view.image.open_sources_of_deleted(&view.link.spec.name) {
+        if selection.is_none_or(|selection| selection.has(source.name)) {
+            topics.push(LeavingTopic { name: source.name, source_id: source.left.id });
+        }
+    }
+    topics
 }
 
 impl<'a> Fencing<'a> {
@@ -27,9 +45,19 @@ impl<'a> Fencing<'a> {
         let mut leaving = switching.selected.clone();
         leaving.retain(|seen| is_unswitched(seen) || is_repeated(seen));
 
-        let source =
-            if is_rehearsal { LiveSource::default() } else { live_source::find(site, &view.link, &leaving).await };
-        Self { view, is_rehearsal, leaving, source }
+        if is_rehearsal {
+            return Self { view, is_rehearsal, leaving, deleted: Vec::new(), source: LiveSource::default() };
+        }
+
+        let deleted = deleted_topics(view, switching.selection.as_ref());
+        let mut topics = Vec::new();
+        for seen in &leaving {
+            topics.push(LeavingTopic { name: &seen.status.name, source_id: seen.mirror.source_id });
+        }
+        topics.extend_from_slice(&deleted);
+
+        let source = live_source::find(site, &view.link, &topics).await;
+        Self { view, is_rehearsal, leaving, deleted, source }
     }
 
     pub(super) fn is_on(&self) -> bool {
@@ -41,7 +69,7 @@ impl<'a> Fencing<'a> {
     }
 
     pub(super) fn note(&self) -> Option<&'static str> {
-        if self.leaving.is_empty() {
+        if self.leaving.is_empty() && self.deleted.is_empty() {
             return None;
         }
         Some(if self.is_rehearsal {
@@ -71,12 +99,17 @@ impl<'a> Fencing<'a> {
             }
         }
 
+        let as_of = MetadataVersion(self.view.image.version);
+        let fence = SourceFence::Owed { since: as_of };
         let repeated = self.leaving.iter().filter(|seen| !is_unswitched(seen));
         let topics: Vec<_> = repeated.map(|seen| seen.topic.id).collect();
         if !topics.is_empty() {
-            let as_of = MetadataVersion(self.view.image.version);
-            let fence = Some(SourceFence::Owed { since: as_of });
-            commands.push(LinkChange::SetSourceFence { topics, fence, as_of }.into());
+            commands.push(LinkChange::SetSourceFence { topics, fence: Some(fence), as_of }.into());
+        }
+        if !self.deleted.is_empty() {
+            let link = self.view.link.spec.name.clone();
+            let topics = self.deleted.iter().map(|topic| topic.name.to_owned()).collect();
+            commands.push(LinkChange::SetMovedFence { link, topics, fence, as_of }.into());
         }
         if commands.is_empty() { Ok(()) } else { site.submit(commands).await }
     }

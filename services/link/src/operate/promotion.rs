@@ -84,7 +84,8 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
 /// and a deletion in a rehearsal says nothing about production.
 fn loss_of(view: &View, topic: &str, left: &LeftBehind) -> Option<Loss> {
     let is_intended = [Skip::Ignored, Skip::Moved].iter().any(|skip| skip.left_behind().as_ref() == Some(left));
-    let is_rehearsed = view.image.has_deleted_left_source_open(&view.link.spec.name, &view.link.mirror_name(topic));
+    let name = view.link.mirror_name(topic);
+    let is_rehearsed = view.image.open_sources_of_deleted(&view.link.spec.name).any(|source| source.name == name);
     if is_intended && !is_rehearsed {
         return None;
     }

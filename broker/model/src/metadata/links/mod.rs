@@ -95,6 +95,8 @@ pub enum SourceFence {
     Withheld,
     /// It was set, or is needless. It is never set again, because an operator may have lifted it.
     Settled,
+    /// The failover was a rehearsal. Only a [`LeftSource`] has this state, which a mirror stores as `None`.
+    Rehearsed,
 }
 
 /// A failed-over topic whose source may take writes.
@@ -383,7 +385,7 @@ impl ClusterImage {
             .filter_map(|(name, moved)| Some(UnfencedSource { name, topic_id: None, left: moved.left? }));
 
         let sources = present.chain(deleted).take_while(move |_| !is_turned);
-        sources.filter(|source| source.left.fence != SourceFence::Settled)
+        sources.filter(|source| matches!(source.left.fence, SourceFence::Owed { .. } | SourceFence::Withheld))
     }
 
     /// This version, if the cluster level lets links record versions and generations.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{MetadataVersion, Stage, TopicGeneration};
 use uuid::Uuid;
 
-use super::SourceFence;
+use super::{SourceFence, UnfencedSource};
 use crate::metadata::{ClusterImage, ClusterLevel, Topic};
 
 /// A name for which a link creates no mirror.
@@ -32,7 +32,7 @@ pub enum MovedBy {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::metadata) struct Moved {
     pub(in crate::metadata) by: MovedBy,
-    /// Present after a failover that was no rehearsal.
+    /// Present after a failover.
     pub(in crate::metadata) left: Option<LeftSource>,
 }
 
@@ -49,10 +49,13 @@ pub struct LeftSource {
 }
 
 impl Topic {
-    /// `None` unless the topic was failed over, and that was no rehearsal.
+    /// `None` unless the topic was failed over.
     pub fn left_source(&self) -> Option<LeftSource> {
+        if !self.is_failed_over() {
+            return None;
+        }
         let mirror = self.mirror.as_deref()?;
-        let fence = mirror.source_fence?;
+        let fence = mirror.source_fence.unwrap_or(SourceFence::Rehearsed);
 
         let own = self.succession.generation;
         let generation = if mirror.stage == Stage::Promoted { TopicGeneration(own.0.saturating_sub(1)) } else { own };
@@ -66,11 +69,13 @@ impl ClusterImage {
         !self.moved.is_empty() && self.moved.contains_key(&MovedName { link: link.to_owned(), topic: topic.to_owned() })
     }
 
-    /// Whether [`Topic::has_left_source_open`] holds for a topic of the link that was deleted.
-    pub fn has_deleted_left_source_open(&self, link: &str, topic: &str) -> bool {
-        let name = MovedName { link: link.to_owned(), topic: topic.to_owned() };
-        let Some(moved) = self.moved.get(&name) else { return false };
-        moved.by == MovedBy::Failover && moved.left.is_none_or(|left| left.fence == SourceFence::Withheld)
+    /// The link's deleted topics for which [`Topic::has_left_source_open`] holds.
+    pub fn open_sources_of_deleted<'a>(&'a self, link: &'a str) -> impl Iterator<Item = UnfencedSource<'a>> {
+        self.moved_topics(link).filter_map(|(name, moved)| {
+            let left = moved.left?;
+            let is_open = !left.is_handed_on && matches!(left.fence, SourceFence::Rehearsed | SourceFence::Withheld);
+            is_open.then_some(UnfencedSource { name, topic_id: None, left })
+        })
     }
 
     /// The names for which [`Self::has_moved`] holds.

@@ -7,15 +7,24 @@ use thalweg_messages::link::Roles;
 use thalweg_messages::loss::{Loss, LossKind};
 use thalweg_model::metadata::Link;
 use thalweg_service::tasks::unless;
+use uuid::Uuid;
 
 use super::of_topic;
 use crate::life::is_other_topic;
 use crate::life::old_site::OldSite;
 use crate::limits::LIVE_SOURCE_PATIENCE;
-use crate::status::{Seen, View};
+use crate::status::View;
 use crate::{Result, Site, SourceCluster, remote};
 
 const WAYS_OUT: &str = "`thalweg link promote` loses no record, and --rehearsal leaves the source alone";
+
+/// A topic that leaves its source. This cluster may have deleted it.
+#[derive(Clone, Copy)]
+pub(in crate::operate) struct LeavingTopic<'a> {
+    /// In this cluster.
+    pub(in crate::operate) name: &'a str,
+    pub(in crate::operate) source_id: Uuid,
+}
 
 #[derive(Default)]
 pub(in crate::operate) struct LiveSource {
@@ -25,13 +34,13 @@ pub(in crate::operate) struct LiveSource {
 }
 
 /// A source that does not answer counts as lost.
-pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, mirrors: &[Seen<'_>]) -> LiveSource {
-    if mirrors.is_empty() {
+pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, leaving: &[LeavingTopic<'_>]) -> LiveSource {
+    if leaving.is_empty() {
         return LiveSource::default();
     }
 
     let source = site.source(link);
-    let reason = match unless(site.sleep(LIVE_SOURCE_PATIENCE), look(site, &source, link, mirrors)).await {
+    let reason = match unless(site.sleep(LIVE_SOURCE_PATIENCE), look(site, &source, link, leaving)).await {
         Some(Ok(found)) => return found,
         Some(Err(error)) if remote::is_final(&error) => error.to_string(),
         None if has_just_answered(site, link).await => "it is slow".to_owned(),
@@ -47,21 +56,22 @@ async fn has_just_answered(site: &impl Site, link: &Arc<Link>) -> bool {
     silent_ms.is_some_and(|silent_ms| u128::from(silent_ms) < LIVE_SOURCE_PATIENCE.as_millis())
 }
 
-async fn look(site: &impl Site, source: &impl SourceCluster, link: &Link, mirrors: &[Seen<'_>]) -> Result<LiveSource> {
-    let names: Vec<&str> = mirrors.iter().map(|seen| seen.source_name).collect();
+async fn look(site: &impl Site, source: &impl SourceCluster, link: &Link, leaving: &[LeavingTopic<'_>]) -> Result<LiveSource> {
+    let names: Vec<&str> = leaving.iter().map(|topic| link.source_name(topic.name)).collect();
     let topics = source.topics(Some(&names)).await?;
     // The source has answered, so a topic counts as served unless its role says otherwise.
     let roles = remote::roles(source, link, false).await.unwrap_or_default();
     let own_cluster = site.cluster_id();
 
     let mut losses = Vec::new();
-    for seen in mirrors {
-        let role = roles.as_ref().and_then(|roles| roles.get(seen.source_name));
-        let old_site = OldSite::new(link, &own_cluster, seen.mirror.source_id, role);
-        let is_served = match topics.iter().find(|topic| topic.name == seen.source_name) {
-            Some(topic) => !is_other_topic(topic.id, seen.mirror.source_id) && has_leader(topic),
+    for &LeavingTopic { name, source_id } in leaving {
+        let source_name = link.source_name(name);
+        let role = roles.as_ref().and_then(|roles| roles.get(source_name));
+        let old_site = OldSite::new(link, &own_cluster, source_id, role);
+        let is_served = match topics.iter().find(|topic| topic.name == source_name) {
+            Some(topic) => !is_other_topic(topic.id, source_id) && has_leader(topic),
             // It may only be hidden from the link's user.
-            None => !source.is_deleted(seen.source_name).await.unwrap_or(false),
+            None => !source.is_deleted(source_name).await.unwrap_or(false),
         };
 
         let detail = match old_site.third_cluster() {
@@ -69,7 +79,7 @@ async fn look(site: &impl Site, source: &impl SourceCluster, link: &Link, mirror
             None if is_served && !old_site.has_yielded() => format!("the source still serves it; {WAYS_OUT}"),
             None => continue,
         };
-        losses.push(of_topic(LossKind::LiveSource, &seen.status.name, detail));
+        losses.push(of_topic(LossKind::LiveSource, name, detail));
     }
     Ok(LiveSource { losses, roles })
 }
