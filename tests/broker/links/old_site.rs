@@ -203,3 +203,21 @@ fn a_rehearsal_that_becomes_a_failover_fences_the_source_of_a_topic_that_it_has_
     becomes(true, || is_fenced(&east, "orders"));
     await_settled(&west);
 }
+
+#[test]
+fn a_failback_rewinds_an_unfenced_site_only_with_consent() {
+    for switch in ["link promote east --quiet 0s", "link failover east --accept live-source"] {
+        let ((_east, east), (_west, west)) = (one(), one());
+        mirrored(&east, &west);
+        west.run(switch);
+        await_settled(&west);
+        east.says("link unfence --topics orders", "unfenced 1 topic");
+        east.write("orders", &numbers(5..8));
+
+        west.refuses("link failback east", "an operator has unfenced its source");
+        east.write("orders", &numbers(8..9));
+
+        west.run("link failback east --accept live-source");
+        east.await_equal(&west, "orders", 0);
+    }
+}

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_messages::link::{LinkReply, LinkSpec, LinkState, Login, Plan, RemoteRequest, Roles, SharedTopic, Stage};
+use thalweg_messages::link::{LinkReply, LinkSpec, LinkState, Login, MetadataVersion, Plan, RemoteRequest, Role, Roles, SharedTopic, Stage};
 use thalweg_messages::loss::{Consent, LossKind, Losses};
-use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Topic, is_mirrorable};
+use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, SourceFence, Topic, is_mirrorable};
 use thalweg_model::selection::Selection;
 
 use super::announce::announce;
@@ -45,17 +45,18 @@ pub(super) async fn fail_back(
     let of_old_site = |error| Error::Unavailable(format!("the old site at {}: {error}", link.spec.from));
     level::check_source(&source, &link).await.map_err(of_old_site)?;
 
+    let roles = remote::roles(&source, &link, false).await.map_err(of_old_site)?;
+
     // A repetition is harmless only while the old site still follows.
     if link.state == LinkState::Turned {
-        let roles = remote::roles(&source, &link, false).await.map_err(of_old_site)?;
-        let roles = roles.ok_or_else(|| Refusal::TurnedBefore(name.to_owned()))?;
+        let roles = roles.as_ref().ok_or_else(|| Refusal::TurnedBefore(name.to_owned()))?;
         let originals = || roles.values().filter_map(|role| role.mirrors.as_ref());
         if !topics.is_empty() && !originals().any(|original| original.cluster == site.cluster_id()) {
             return Err(Refusal::UsedUp(name.to_owned()).into());
         }
     }
 
-    let live_sources = live_sources(&image, &link);
+    let live_sources = live_sources(&image, &link, roles.as_ref());
     if !is_dry {
         live_sources.check(&accept).map_err(Refusal::Losses)?;
     }
@@ -80,15 +81,40 @@ pub(super) async fn fail_back(
 }
 
 /// The topics whose old site may be in production. That site cannot tell a rehearsal from a failover.
-fn live_sources(image: &ClusterImage, link: &Link) -> Losses {
+fn live_sources(image: &ClusterImage, link: &Link, roles: Option<&Roles>) -> Losses {
     if link.state == LinkState::Turned {
         return Losses::default();
     }
 
-    let detail = "its failover has left the source alone, as a rehearsal does, and a failback would rewind that source and \
-                  stop its writes; `thalweg link follow` ends a rehearsal";
-    let open = image.mirrors(&link.spec.name).filter(|(topic, _)| topic.has_left_source_open());
-    open.map(|(topic, _)| of_topic(LossKind::LiveSource, &topic.name, detail)).collect()
+    let mut losses = Losses::default();
+    for (topic, mirror) in image.mirrors(&link.spec.name) {
+        let role = roles.and_then(|roles| roles.get(link.source_name(&topic.name)));
+        let detail = if topic.has_left_source_open() {
+            "its failover has left the source alone, as a rehearsal does, and a failback would rewind that source and \
+             stop its writes; `thalweg link follow` ends a rehearsal"
+        } else if role.is_some_and(|role| is_unfenced_by_operator(link, topic, mirror, role)) {
+            "an operator has unfenced its source, and a failback would rewind that source and stop its writes; \
+             `thalweg link follow` keeps that site in production"
+        } else {
+            continue;
+        };
+        losses.push(of_topic(LossKind::LiveSource, &topic.name, detail));
+    }
+    losses
+}
+
+/// The source keeps the link's claim when its fence is lifted.
+fn is_unfenced_by_operator(link: &Link, topic: &Topic, mirror: &Mirror, role: &Role) -> bool {
+    // Before an owed fence arrives, the claim may be that of a cancelled promotion.
+    let since = match mirror.source_fence {
+        Some(SourceFence::Owed { since }) => since,
+        _ => MetadataVersion::default(),
+    };
+    let was_fenced = role.claim.is_some_and(|claim| claim.link == link.id && claim.as_of >= since);
+
+    // The old site itself refuses the failback of a topic that a later switch has given it.
+    let is_left = role.id == mirror.source_id && role.generation < topic.succession.generation;
+    was_fenced && is_left && role.fence.is_none() && role.mirrors.is_none()
 }
 
 fn shared_topics(image: &ClusterImage, link: &Link) -> Result<Vec<SharedTopic>, Refusal> {
