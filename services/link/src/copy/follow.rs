@@ -291,9 +291,9 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             }
             State::Compacted(gap_end) => {
                 // An archive has records that a new copy would lack. And that copy must be able to begin.
-                if !link.spec.follows.log_start || stream.source_start.get() > route.skipping.limit(0) {
-                    return Err(Stop::Overtaken { end: end.offset, source_start: gap_end }.into());
-                }
+                let is_replaceable = link.spec.follows.log_start && stream.source_start.get() <= route.skipping.limit(0);
+                check_recopy(site.image().level, is_replaceable, end.offset..gap_end)?;
+
                 let (link, topic, partition) = (copier.run.name(), &*replica.topic, replica.index);
                 tracing::warn!(link, topic, partition, "a link copies a partition again, which may lack tombstones");
                 return start_over(copier, replica, route, end.offset).await;
@@ -327,6 +327,19 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         stream.state.replace(State::Fetching);
         copier.join_lane(route.broker, stream);
     }
+}
+
+/// Fails unless a mirror that may lack tombstones in `gap` can be emptied for a new copy.
+fn check_recopy(level: ClusterLevel, is_replaceable: bool, gap: Range<i64>) -> Result<()> {
+    if !is_replaceable {
+        return Err(Stop::Overtaken { end: gap.start, source_start: gap.end }.into());
+    }
+    // Nothing would tell a failover that the new copy is unfinished.
+    if level < ClusterLevel::SAFEGUARDS {
+        let reason = "it may lack tombstones, and is copied again once this cluster has level 7; finish the upgrade";
+        return Err(Error::Unavailable(reason.to_owned()));
+    }
+    Ok(())
 }
 
 fn tombstone_retention(site: &impl Site, replica: &Replica) -> Duration {
@@ -396,6 +409,7 @@ async fn end_transactions<S: Site>(
 async fn start_over<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route, end: i64) -> Result<()> {
     let site = &copier.run.site;
     // A failover must know that the new copy is unfinished, also after an election and without the source.
+    // Below level 7 a mirror is emptied only before its `may_skip_to`, which tells the same, or if its topic is purged.
     if site.image().level >= ClusterLevel::SAFEGUARDS {
         let (_, source_end) = source_bounds(copier, replica, route).await?;
         let recopy = LinkChange::Recopy { id: replica.topic_id, partition: replica.index, end: source_end };
@@ -405,4 +419,16 @@ async fn start_over<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Rout
     let rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
     replica.order(site, Order::Rewind { stage: Stage::Following, end, rewind }).await?;
     Err(Error::Moved)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mirror_that_may_lack_tombstones_keeps_its_records_below_level_7() {
+        assert!(matches!(check_recopy(ClusterLevel::IDENTITIES, true, 5..9), Err(Error::Unavailable(_))));
+        assert!(matches!(check_recopy(ClusterLevel::SAFEGUARDS, true, 5..9), Ok(())));
+        assert!(check_recopy(ClusterLevel::SAFEGUARDS, false, 5..9).is_err());
+    }
 }
