@@ -207,14 +207,16 @@ impl Stream {
     }
 
     fn may_lack_tombstones(&self, batches: &[Bytes], offsets: Range<i64>, now: Instant) -> bool {
-        let Some((retention, backlog)) = self.tombstone_retention.zip(self.replica.backlog.get()) else { return false };
+        let Some(retention) = self.tombstone_retention else { return false };
+        let Some(backlog) = self.replica.backlog.get() else { return false };
         offsets.start >= self.skipping.accepted_end
             && backlog.has_outlasted(retention, now)
             && gaps::lack_records(batches, offsets)
     }
 
     fn note_backlog(&self, end: i64, source_end: i64, now: Instant) {
-        let Some((retention, mut backlog)) = self.tombstone_retention.zip(self.replica.backlog.get()) else { return };
+        let Some(retention) = self.tombstone_retention else { return };
+        let Some(mut backlog) = self.replica.backlog.get() else { return };
         backlog.note(end, source_end, retention, now);
         self.replica.backlog.set(Some(backlog));
     }
@@ -229,7 +231,8 @@ impl Stream {
 
 /// Ends only with an error.
 pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica>, route: &Route) -> Result<()> {
-    let (site, link) = (&copier.run.site, &copier.run.link);
+    let site = &copier.run.site;
+    let link = &copier.run.link;
     let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
     let is_first = replica.status.borrow().confirmed_epoch.is_none();
     let is_compacted = position.compacted_end.is_some();
@@ -253,17 +256,23 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     }));
     let stream = &open.0;
     copier.join_lane(route.broker, stream);
-    let (mut end, mut log_start, mut first_start) = (position.end, position.log_start, 0);
+
+    let mut end = position.end;
+    let mut log_start = position.log_start;
+    let mut first_start = 0;
     let mut last_epoch = position.last.map_or(LeaderEpoch::NONE, |last| last.leader_epoch);
     loop {
         let mut batches = stream.queue.take();
         stream.drained.notify_one();
-        let followed = match (link.spec.follows.log_start, link.has_cuts) {
-            (false, _) => 0,
-            (true, false) => stream.source_start.get(),
-            (true, true) => replica.settled_start.get(),
+        let followed = if !link.spec.follows.log_start {
+            0
+        } else if link.has_cuts {
+            replica.settled_start.get()
+        } else {
+            stream.source_start.get()
         };
-        let (start, fill_to) = (followed.max(first_start), stream.cursor.borrow().end());
+        let start = followed.max(first_start);
+        let fill_to = stream.cursor.borrow().end();
         if fill_to > end.offset || start.min(end.offset) > log_start {
             let from = KafkaOffset(end.offset.max(stream.source_start.get()));
             batches =
@@ -275,7 +284,8 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             let Done::Appended(after) = replica.order(site, Order::Append(append)).await? else {
                 return Err(Error::unexpected_reply());
             };
-            (end, log_start) = (after, log_start.max(start.min(after.offset)));
+            end = after;
+            log_start = log_start.max(start.min(end.offset));
             replica.note_end(end);
             replica.status.borrow_mut().log_start = log_start;
             continue;
@@ -294,13 +304,17 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
                 let is_replaceable = link.spec.follows.log_start && stream.source_start.get() <= route.skipping.limit(0);
                 check_recopy(site.image().level, is_replaceable, end.offset..gap_end)?;
 
-                let (link, topic, partition) = (copier.run.name(), &*replica.topic, replica.index);
-                tracing::warn!(link, topic, partition, "a link copies a partition again, which may lack tombstones");
+                tracing::warn!(
+                    link = copier.run.name(),
+                    topic = &*replica.topic,
+                    partition = replica.index,
+                    "a link copies a partition again, which may lack tombstones"
+                );
                 return start_over(copier, replica, route, end.offset).await;
             }
             State::Fetching | State::OutOfRange | State::Ended => {}
         }
-        let (source_start, source_end) = source_bounds(copier, replica, route).await?;
+        let Range { start: source_start, end: source_end } = source_offsets(copier, replica, route).await?;
         if stream.cursor.borrow_mut().relocate(source_start, source_end, route.skipping.limit(end.offset))? {
             replica.status.borrow_mut().whole_from = source_start;
             if end.stable < end.offset {
@@ -309,11 +323,10 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             if end.offset == 0 {
                 first_start = source_start;
             } else {
-                let (link, topic, partition) = (copier.run.name(), &*replica.topic, replica.index);
                 tracing::warn!(
-                    link,
-                    topic,
-                    partition,
+                    link = copier.run.name(),
+                    topic = &*replica.topic,
+                    partition = replica.index,
                     from = end.offset,
                     to = source_start,
                     "a link skips deleted records"
@@ -377,13 +390,15 @@ fn estimate_backlog(site: &impl Site, position: &Position, skipping: Skipping) -
     Backlog::of_age(age_of_record(written_ms, site.date_ms()), site.now())
 }
 
-async fn source_bounds<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route) -> Result<(i64, i64)> {
+async fn source_offsets<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route) -> Result<Range<i64>> {
     let topics = [replica.source_of(copier, route)?];
     let find = async |moment| {
         let found = copier.run.source.bounds(&topics, moment).await?;
         found.concat().pop().flatten().ok_or(Error::Moved)
     };
-    Ok((find(Moment::Earliest).await?, find(Moment::Latest { read_committed: false }).await?))
+    let start = find(Moment::Earliest).await?;
+    let end = find(Moment::Latest { read_committed: false }).await?;
+    Ok(start..end)
 }
 
 /// The source has deleted the markers of the mirror's open transactions. In a purged topic they are aborted, because
@@ -411,7 +426,7 @@ async fn start_over<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Rout
     // A failover must know that the new copy is unfinished, also after an election and without the source.
     // Below level 7 a mirror is emptied only before its `may_skip_to`, which tells the same, or if its topic is purged.
     if site.image().level >= ClusterLevel::SAFEGUARDS {
-        let (_, source_end) = source_bounds(copier, replica, route).await?;
+        let source_end = source_offsets(copier, replica, route).await?.end;
         let recopy = LinkChange::Recopy { id: replica.topic_id, partition: replica.index, end: source_end };
         site.submit(vec![recopy.into()]).await?;
     }
