@@ -120,3 +120,21 @@ fn a_position_that_the_source_lacks_is_removed_when_it_is_handed_back() {
     let positions = ["drill", "billing", "moved"].map(|group| west.committed(group, "orders"));
     assert_eq!(positions, [None, Some(2), Some(3)]);
 }
+
+#[test]
+fn a_rehearsals_positions_end_with_it_also_if_the_source_is_lost_at_once() {
+    let ((mut source, east), (_west, west)) = (one_with(options()), one_with(options()));
+    mirrored(&east, &west);
+    east.commit("billing", "orders", 1);
+    becomes(Some(1), || west.committed("billing", "orders"));
+
+    west.run("link failover east --rehearsal");
+    let groups = ["drill", "billing"];
+    groups.iter().for_each(|group| west.commit(group, "orders", 5));
+    west.run("link follow east --force");
+    source.kill9();
+
+    // It is refused until the rewind has ended.
+    eventually(|| west.try_run("link failover east --force"));
+    assert_eq!(groups.map(|group| west.committed(group, "orders")), [None, Some(1)]);
+}

@@ -94,6 +94,7 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
             if view.image.level < ClusterLevel::SAFEGUARDS && !returning.is_empty() {
                 run.site.abort_transactions(&returning).await?;
             }
+            positions::restore(lead, &returning).await?;
             Event::Lowered(positions::lower(&run.site, &view.image, &ends).await?)
         }
         Action::Inspect { is_fenced } => {

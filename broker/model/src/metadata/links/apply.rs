@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{
     Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, SourceFence, Succession, is_local_setting,
 };
-use crate::metadata::{ClusterImage, Rejection, Topic};
+use crate::metadata::{ClusterImage, ClusterLevel, Rejection, Topic};
 
 pub(super) type Applied = Result<(), Rejection>;
 
@@ -224,8 +224,10 @@ impl ClusterImage {
         let began_ms = new.began_ms;
         let NewMirror { id, source_id, configs, mut partitions, is_returning, generation, known_settings, .. } = new;
         let version = self.version_for_links();
+        let has_writers = self.level >= ClusterLevel::SAFEGUARDS;
 
         let begin = |topic: &mut Topic| {
+            let undoes_switch = has_writers && is_returning && generation < topic.succession.generation;
             partitions.resize(topic.partitions.len(), MirrorPartition::default());
             topic.configs.extend(configs.clone());
             topic.fence = None;
@@ -245,6 +247,7 @@ impl ClusterImage {
                 promoted_with: None,
                 began_ms,
                 source_fence: None,
+                undoes_switch,
             }));
         };
         self.change_topic(id, begin).map(drop)

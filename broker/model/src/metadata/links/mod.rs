@@ -83,6 +83,9 @@ pub struct Mirror {
     /// Present from a failover that was no rehearsal on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_fence: Option<SourceFence>,
+    /// This copy undoes a switch to this cluster, so its source knows nothing of the positions that were committed here.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undoes_switch: bool,
 }
 
 /// The state of the fence at the source of a failed-over topic.

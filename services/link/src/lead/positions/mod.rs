@@ -28,6 +28,7 @@ use self::carrier::{Carrier, Outcome};
 use self::decide::{Pairing, Targets};
 use self::echoes::Echoes;
 pub(crate) use self::echoes::add_copied;
+pub(super) use self::leftovers::restore;
 pub(super) use self::level_6::lower;
 pub(crate) use self::moved::{Moved, hand_back};
 use super::{Lead, Pace};
