@@ -175,6 +175,9 @@ pub struct ClaimRequest {
     /// By id, each in the generation that the link knows.
     pub topics: Vec<(Uuid, TopicGeneration)>,
     pub is_on: bool,
+    /// The source does not abort the open transactions. One below cluster level 7 ignores this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_transactions: bool,
 }
 
 /// The ends of the topics whose leaders all enforce the fence, by name.

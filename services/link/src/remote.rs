@@ -93,6 +93,8 @@ pub(crate) struct FenceOrder {
     pub(crate) is_on: bool,
     /// Some of the fences may have no recorded owner.
     pub(crate) has_ownerless: bool,
+    /// The source must not abort the transactions that are open in these topics.
+    pub(crate) keeps_transactions: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -122,7 +124,8 @@ impl FenceOrder {
         as_of: MetadataVersion,
         is_on: bool,
     ) -> Self {
-        let mut order = Self { as_of, topics: Vec::new(), is_on, has_ownerless: roles.is_none() };
+        let mut order =
+            Self { as_of, topics: Vec::new(), is_on, has_ownerless: roles.is_none(), keeps_transactions: false };
         for (mirror, id) in sources {
             let name = link.source_name(mirror);
             order.topics.push(Claimed { name: name.to_owned(), id, generation: generation(roles, name) });
@@ -137,7 +140,13 @@ impl FenceOrder {
         let name = link.spec.name.clone();
         let claim = Claim { link: link.id, as_of: self.as_of };
         let topics = self.topics.iter().map(|topic| (topic.id, topic.generation)).collect();
-        let request = ClaimRequest { name: name.clone(), claim, topics, is_on: self.is_on };
+        let request = ClaimRequest {
+            name: name.clone(),
+            claim,
+            topics,
+            is_on: self.is_on,
+            keeps_transactions: self.keeps_transactions,
+        };
 
         ask(source, RemoteRequest::Claim(request)).await?;
         if !self.is_on && self.has_ownerless {

@@ -301,7 +301,8 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             }
             State::Compacted(gap_end) => {
                 // An archive has records that a new copy would lack. And that copy must be able to begin.
-                let is_replaceable = link.spec.follows.log_start && stream.source_start.get() <= route.skipping.limit(0);
+                let is_replaceable =
+                    link.spec.follows.log_start && stream.source_start.get() <= route.skipping.limit(0);
                 check_recopy(site.image().level, is_replaceable, end.offset..gap_end)?;
 
                 tracing::warn!(

@@ -34,6 +34,7 @@ type SourceEnds = BTreeMap<String, Vec<Option<i64>>>;
 pub(super) struct Drain {
     /// The draining mirrors, each with the version at which it began. The other fields are about these.
     mirrors: Vec<(Uuid, MetadataVersion)>,
+    keeps_transactions: bool,
     is_fenced: bool,
     blocked_since: Option<Instant>,
     /// The ends at the last look, and the first round after one that gave them.
@@ -41,11 +42,12 @@ pub(super) struct Drain {
 }
 
 impl Drain {
-    /// Starts again if the promotion is another one, or has other topics.
+    /// Starts again if the promotion is another one, or has other topics or another consent.
     pub(super) fn follow(&mut self, mirrors: &[Seen<'_>]) {
+        let keeps_transactions = mirrors.iter().any(|seen| seen.mirror.keeps_transactions);
         let mirrors: Vec<_> = mirrors.iter().map(|seen| (seen.topic.id, seen.mirror.changed)).collect();
-        if mirrors != self.mirrors {
-            *self = Self { mirrors, ..Self::default() };
+        if mirrors != self.mirrors || keeps_transactions != self.keeps_transactions {
+            *self = Self { mirrors, keeps_transactions, ..Self::default() };
         }
     }
 
@@ -78,11 +80,17 @@ impl Drain {
             // A promotion repeats one claim, so the source can tell that an operator has lifted it.
             let began = mirrors.iter().map(|seen| seen.mirror.changed).max().filter(|version| !version.is_unknown());
             let as_of = began.unwrap_or(MetadataVersion(view.image.version));
-            return Verdict::Fence(FenceOrder::new(link, &topics, inspection.roles.as_ref(), as_of, true));
+            let order = FenceOrder::new(link, &topics, inspection.roles.as_ref(), as_of, true);
+            return Verdict::Fence(FenceOrder { keeps_transactions: self.keeps_transactions, ..order });
         }
         if let Some(open) = present.iter().find(|seen| is_unfenced(seen, inspection)) {
             self.is_fenced = false;
             return self.judge_obstacle(view, &Obstacle::Unfenced(open.source_name.to_owned()));
+        }
+        if self.keeps_transactions
+            && let Some(open) = present.iter().find(|seen| has_open_transaction(seen, inspection))
+        {
+            return self.judge_obstacle(view, &Obstacle::OpenTransaction(open.source_name.to_owned()));
         }
         self.blocked_since = None;
 
@@ -141,6 +149,10 @@ fn partitions_of<'a>(seen: &Seen<'_>, inspection: &'a Inspection) -> &'a [Source
     }
 }
 
+fn has_open_transaction(seen: &Seen<'_>, inspection: &Inspection) -> bool {
+    partitions_of(seen, inspection).iter().any(|partition| partition.stable < partition.end)
+}
+
 /// No site takes writes from the fence until the copy has caught up.
 fn is_far_behind(seen: &Seen<'_>) -> bool {
     seen.status.partitions.iter().any(|partition| {
@@ -178,7 +190,7 @@ fn missing(view: &View, seen: &Seen<'_>, inspection: &Inspection) -> Option<Stri
         if end > 0 && !is_compared {
             return Some(format!("for {name}-{index} to be compared with the source's leader"));
         }
-        // A fenced source aborts its open transactions itself, so that none can commit there afterwards.
+        // No transaction may commit at the source afterwards. With consent, a fenced source aborts them itself.
         if view.link.is_thalweg && source.stable != source.end {
             return Some("for the source to end its open transactions".to_owned());
         }

@@ -23,7 +23,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_messages::link::{Cut, CutKind, End, LinkState, MetadataVersion, Problem, Stage};
-use thalweg_model::metadata::{ClusterImage, LinkChange};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, LinkChange};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
@@ -320,7 +320,16 @@ fn waiting_for_reader(group: &str, topic: &str) -> String {
 fn advance(view: &View, topics: Vec<(Uuid, Vec<End>)>, from: Stage, to: Stage) -> LinkChange {
     let link = view.link.spec.name.clone();
     let as_of = Some(MetadataVersion(view.image.version));
-    LinkChange::Advance { link, topics, from: vec![from], to, quiet_ms: 0, as_of, fences_source: false }
+    LinkChange::Advance {
+        link,
+        topics,
+        from: vec![from],
+        to,
+        quiet_ms: 0,
+        as_of,
+        fences_source: false,
+        keeps_transactions: false,
+    }
 }
 
 fn submit(change: LinkChange) -> (Step, Action) {
@@ -345,7 +354,9 @@ fn reported_ends(seen: &Seen<'_>) -> Vec<End> {
 
 /// A mirror that is added during a promotion of the whole link takes part in it.
 fn join_promotion(view: &View, following: &[Seen<'_>]) -> (Step, Action) {
-    let quiet_ms = view.in_stage(Stage::Draining).iter().map(|seen| seen.mirror.quiet_ms).max();
+    let draining = view.in_stage(Stage::Draining);
+    let quiet_ms = draining.iter().map(|seen| seen.mirror.quiet_ms).max();
+    let has_consent = draining.iter().any(|seen| !seen.mirror.keeps_transactions);
     submit(LinkChange::Advance {
         link: view.link.spec.name.clone(),
         topics: following.iter().map(|seen| (seen.topic.id, Vec::new())).collect(),
@@ -354,6 +365,7 @@ fn join_promotion(view: &View, following: &[Seen<'_>]) -> (Step, Action) {
         quiet_ms: quiet_ms.unwrap_or(QUIET_DEFAULT_MS),
         as_of: Some(MetadataVersion(view.image.version)),
         fences_source: false,
+        keeps_transactions: !has_consent && view.image.level >= ClusterLevel::SAFEGUARDS,
     })
 }
 

@@ -70,6 +70,11 @@ pub(crate) enum Obstacle {
     Unmirrored(String),
     #[error("the source's `{0}` has lost its fence")]
     Unfenced(String),
+    #[error(
+        "a transaction is open in the source's `{0}`, and Flink may have prepared it; stop its producer, or repeat the \
+         promotion with `--accept open-transactions`"
+    )]
+    OpenTransaction(String),
 }
 
 impl Obstacle {
@@ -82,6 +87,7 @@ impl Obstacle {
                 | Self::MissingPartitions(_)
                 | Self::Unmirrored(_)
                 | Self::Unfenced(_)
+                | Self::OpenTransaction(_)
         )
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use thalweg_messages::link::{
     Bounds, CutTopic, FenceOwner, Follows, LinkSpec, PartitionStatus, Progress, Role, Roles, Stop,
 };
-use thalweg_model::metadata::{ClusterLevel, Command, Link, NewMirror};
+use thalweg_model::metadata::{Command, Link, NewMirror};
 
 use super::*;
 use crate::limits::OBSTACLE_PATIENCE;
@@ -239,4 +239,37 @@ fn a_failover_goes_on_without_a_topic_that_has_no_leader() {
     assert_eq!([standby.stage("a"), standby.stage("b")], [Stage::Promoted, Stage::Cutting]);
     let [(_, wait), ..] = life.notes(standby.now);
     assert_eq!(wait.as_deref(), Some("for b-0: it has no leader"));
+}
+
+#[test]
+fn a_promotion_without_consent_is_cancelled_by_a_transaction_that_stays_open() {
+    let (mut standby, mut source, mut life) = promotion(5);
+    standby.apply(LinkChange::Advance {
+        link: LINK.to_owned(),
+        topics: vec![(id_of("a"), Vec::new()), (id_of("b"), Vec::new())],
+        from: vec![Stage::Draining],
+        to: Stage::Draining,
+        quiet_ms: 0,
+        as_of: None,
+        fences_source: false,
+        keeps_transactions: true,
+    });
+    let mut with_open_transaction = |action: &Action| {
+        let mut event = source.answer(action);
+        if let Event::Inspected(inspection) = &mut event
+            && let Some(Sight::Present { partitions, .. }) = inspection.topics.get_mut("b")
+        {
+            partitions.first_mut().unwrap().stable = Some(4);
+        }
+        event
+    };
+
+    let actions = standby.round(&mut life, &mut with_open_transaction);
+    assert!(actions.iter().any(|action| matches!(action, Action::Fence(order) if order.keeps_transactions)));
+    assert_eq!(standby.stage("b"), Stage::Draining);
+
+    standby.now += OBSTACLE_PATIENCE;
+    standby.round(&mut life, &mut with_open_transaction);
+    assert_eq!(standby.stage("b"), Stage::Following);
+    assert!(!source.is_fenced);
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_messages::link::{LinkReply, LinkSpec, LinkState, Login, MetadataVersion, Plan, RemoteRequest, Role, Roles, SharedTopic, Stage};
+use thalweg_messages::link::{
+    LinkReply, LinkSpec, LinkState, Login, MetadataVersion, Plan, RemoteRequest, Role, Roles, SharedTopic, Stage,
+};
 use thalweg_messages::loss::{Consent, LossKind, Losses};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, SourceFence, Topic, is_mirrorable};
 use thalweg_model::selection::Selection;

@@ -135,12 +135,17 @@ pub(super) async fn fail_over(
 
     let ends_link = selection.is_none() && (is_needed || link.state == LinkState::Active);
     fencing.prepare(site).await?;
-    let fences_source = fencing.is_on();
-    let abandon = match stored {
-        Ok(_) => Move { from: &UNDECIDED, to: Stage::Abandoned, quiet_ms: 0, end: None, fences_source },
-        Err(_) => Move { from: &UNDECIDED, to: Stage::Cutting, quiet_ms: 0, end: Some(KEEP_ALL), fences_source },
+    let mut abandon = Move {
+        from: &UNDECIDED,
+        to: Stage::Abandoned,
+        quiet_ms: 0,
+        end: None,
+        fences_source: fencing.is_on(),
+        keeps_transactions: false,
     };
-    if abandon.end.is_some() {
+    if stored.is_err() {
+        abandon.to = Stage::Cutting;
+        abandon.end = Some(KEEP_ALL);
         plan.notes.push("the link's cut cannot be read, so the mirrors keep all that has arrived".to_owned());
     }
     abandon.submit(site, link, ends_link.then_some(LinkState::FailedOver), selection.as_ref()).await?;

@@ -256,6 +256,8 @@ struct Move<'a> {
     end: Option<End>,
     /// The link fences the source when that answers.
     fences_source: bool,
+    /// A promotion waits for the open transactions of its source.
+    keeps_transactions: bool,
 }
 
 impl Move<'_> {
@@ -278,7 +280,10 @@ impl Move<'_> {
             for (topic, mirror) in
                 image.mirrors(name).filter(|(topic, _)| selection.is_none_or(|it| it.has(&topic.name)))
             {
-                if self.from.contains(&mirror.stage) && (mirror.stage, mirror.quiet_ms) != (self.to, self.quiet_ms) {
+                let has_arrived = mirror.stage == self.to
+                    && mirror.quiet_ms == self.quiet_ms
+                    && mirror.keeps_transactions == self.keeps_transactions;
+                if self.from.contains(&mirror.stage) && !has_arrived {
                     topics.push((topic.id, self.end.map(|end| vec![end; mirror.partitions.len()]).unwrap_or_default()));
                 }
             }
@@ -294,6 +299,7 @@ impl Move<'_> {
                 quiet_ms: self.quiet_ms,
                 as_of: Some(MetadataVersion(image.version)),
                 fences_source: self.fences_source,
+                keeps_transactions: self.keeps_transactions,
             };
             site.submit(vec![advance.into()]).await?;
         }

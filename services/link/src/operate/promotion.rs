@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_messages::link::{LeftBehind, LinkState, PartitionStatus, Problem, Stage, SwitchPlan, SwitchedTopic};
 use thalweg_messages::loss::{Loss, LossKind};
+use thalweg_model::metadata::ClusterLevel;
 
 use super::losses::{Findings, groups, of_topic, retention, rules, transactions};
 use super::{Move, Refusal, Switching, find};
@@ -69,12 +70,16 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
     }
 
     missing.create(site, link).await?;
+
+    // A transaction can open between the check above and the fence.
+    let may_abort = request.accept.accepts(LossKind::OpenTransactions);
     let drain = Move {
         from: &[Stage::Following, Stage::Draining],
         to: Stage::Draining,
         quiet_ms,
         end: None,
         fences_source: false,
+        keeps_transactions: !may_abort && view.image.level >= ClusterLevel::SAFEGUARDS,
     };
     drain.submit(site, link, closes.then_some(LinkState::Promoted), selection.as_ref()).await?;
     Ok(plan)
@@ -122,9 +127,16 @@ pub(super) async fn cancel(site: &impl Site, name: &str) -> Result<Vec<String>> 
     }
 
     let state = (link.state == LinkState::Promoted).then_some(LinkState::Active);
-    Move { from: &[Stage::Draining], to: Stage::Following, quiet_ms: 0, end: None, fences_source: false }
-        .submit(site, &link, state, None)
-        .await?;
+    Move {
+        from: &[Stage::Draining],
+        to: Stage::Following,
+        quiet_ms: 0,
+        end: None,
+        fences_source: false,
+        keeps_transactions: false,
+    }
+    .submit(site, &link, state, None)
+    .await?;
 
     let still_fenced = |error| {
         Error::Unavailable(format!("the source may still be fenced: {error}; run `thalweg link unfence` there"))

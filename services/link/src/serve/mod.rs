@@ -6,7 +6,7 @@ mod relay;
 use std::collections::BTreeSet;
 
 use thalweg_messages::link::{ClaimRequest, Cut, CutStep, FencedEnds, LinkReply, Mirrored, Role, Roles, Stage};
-use thalweg_model::metadata::{ClusterImage, Fence, LinkChange, Topic};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Fence, LinkChange, Topic};
 use thalweg_service::cut::ask;
 use uuid::Uuid;
 
@@ -53,10 +53,12 @@ pub(crate) async fn copied_offsets(site: &impl Site, cluster: &str) -> Result<Li
 }
 
 pub(crate) async fn claim(site: &impl Site, request: ClaimRequest) -> Result<LinkReply> {
-    let ClaimRequest { name, claim, mut topics, is_on } = request;
+    let ClaimRequest { name, claim, mut topics, is_on, keeps_transactions } = request;
     let image = site.image();
     topics.retain(|(id, _)| image.topic_by_id(*id).is_some_and(|topic| !topic.internal));
-    let fence = is_on.then(|| Fence { link: format!("{name:.NAME_BYTES_MAX$}"), at_ms: site.date_ms() });
+    let keeps_transactions = keeps_transactions && image.level >= ClusterLevel::SAFEGUARDS;
+    let fence =
+        is_on.then(|| Fence { link: format!("{name:.NAME_BYTES_MAX$}"), at_ms: site.date_ms(), keeps_transactions });
     site.submit(vec![LinkChange::Claim { claim, topics, fence }.into()]).await?;
     Ok(LinkReply::Done)
 }

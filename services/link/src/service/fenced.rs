@@ -1,5 +1,5 @@
 //! Aborts the transactions that are open in fenced or returning topics, so that none commits after another cluster has
-//! taken over.
+//! taken over. A promotion without consent to that keeps them, and waits for their ends instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -63,8 +63,8 @@ async fn await_fence(site: &Local, mut seen: Arc<ClusterImage>) {
 
 async fn abort(site: &Local, image: &ClusterImage, sightings: &Sightings) -> Result<()> {
     let is_fenced = |name: &str| {
-        let fence = image.topic(name).and_then(|topic| topic.fence.as_ref());
-        fence.and_then(|fence| sightings.get(&fence.at_ms)).is_some_and(|seen| site.now() >= *seen + GRACE)
+        let Some(fence) = image.topic(name).and_then(|topic| topic.fence.as_ref()) else { return false };
+        !fence.keeps_transactions && sightings.get(&fence.at_ms).is_some_and(|seen| site.now() >= *seen + GRACE)
     };
     abort_on(site, site.node(), &is_fenced, &[]).await
 }

@@ -41,7 +41,7 @@ impl ClusterImage {
                     mirror.partitions.resize(count, MirrorPartition::default());
                 })
             }
-            LinkChange::Advance { link, topics, from, to, quiet_ms, as_of, fences_source } => {
+            LinkChange::Advance { link, topics, from, to, quiet_ms, as_of, fences_source, keeps_transactions } => {
                 if as_of.is_some_and(|as_of| self.has_link_changed(&link, as_of)) {
                     return Ok(());
                 }
@@ -50,6 +50,7 @@ impl ClusterImage {
                     let mirror = self.topic_by_id(id).and_then(|topic| topic.mirror.as_ref());
                     if mirror.is_some_and(|mirror| mirror.link == link && from.contains(&mirror.stage)) {
                         self.advance_mirror(id, to, quiet_ms, &ends)?;
+                        self.change_mirror(id, |mirror| mirror.keeps_transactions = keeps_transactions)?;
                         if fences_source {
                             let since = MetadataVersion(self.version);
                             self.set_source_fence(&[id], Some(SourceFence::Owed { since }), since)?;
@@ -248,6 +249,7 @@ impl ClusterImage {
                 began_ms,
                 source_fence: None,
                 undoes_switch,
+                keeps_transactions: false,
             }));
         };
         self.change_topic(id, begin).map(drop)

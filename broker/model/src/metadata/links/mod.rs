@@ -86,6 +86,9 @@ pub struct Mirror {
     /// This copy undoes a switch to this cluster, so its source knows nothing of the positions that were committed here.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undoes_switch: bool,
+    /// For [`Stage::Draining`]: the operator has not accepted that open transactions are aborted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_transactions: bool,
 }
 
 /// The state of the fence at the source of a failed-over topic.
@@ -168,6 +171,9 @@ pub struct Fence {
     /// The link's name in the other cluster.
     pub link: String,
     pub at_ms: i64,
+    /// This cluster does not abort the transactions that are open in the topic. Needs cluster level 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_transactions: bool,
 }
 
 /// A mirror to create, or a topic to turn into one.
@@ -242,6 +248,9 @@ pub enum LinkChange {
         /// The topics that move owe their sources a fence. Needs cluster level 7.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         fences_source: bool,
+        /// Becomes [`Mirror::keeps_transactions`]. Needs cluster level 7.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_transactions: bool,
     },
     Stop {
         id: Uuid,

@@ -119,8 +119,11 @@ impl ClusterImage {
         for (id, _) in topics {
             self.change_topic(*id, |topic| {
                 if topic.fence.is_none() {
-                    topic.fence = Some(Arc::clone(&fence));
                     topic.succession.announced = version;
+                }
+                // A later consent, or a failover, ends the transactions that the promotion's fence has kept.
+                if topic.fence.as_ref().is_none_or(|present| present.keeps_transactions && !fence.keeps_transactions) {
+                    topic.fence = Some(Arc::clone(&fence));
                 }
                 topic.succession.claim = Some(claim);
             })?;

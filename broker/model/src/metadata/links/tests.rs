@@ -46,6 +46,7 @@ fn advance_as_of(from: Stage, to: Stage, as_of: Option<MetadataVersion>) -> Link
         quiet_ms: 0,
         as_of,
         fences_source: false,
+        keeps_transactions: false,
     }
 }
 
@@ -183,7 +184,7 @@ fn a_fence_obeys_only_the_last_word_of_its_own_link() {
         (2, 5, 0, true, Some(2)),
     ] {
         let claim = Claim { link: Uuid::from_u128(link), as_of: MetadataVersion(as_of) };
-        let fence = is_on.then(|| Fence { link: "east".to_owned(), at_ms: 0 });
+        let fence = is_on.then(|| Fence { link: "east".to_owned(), at_ms: 0, keeps_transactions: false });
         let _ =
             image.apply(LinkChange::Claim { claim, topics: vec![(TOPIC, TopicGeneration(generation))], fence }.into());
 
@@ -297,6 +298,7 @@ fn only_a_failover_that_says_so_owes_a_fence() {
         quiet_ms: 0,
         as_of: None,
         fences_source,
+        keeps_transactions: false,
     };
     assert_eq!(owed(&at_level_7([create(1), add(), failover(false)])), 0);
 
@@ -354,4 +356,24 @@ fn a_topic_that_is_deleted_during_its_failover_owes_its_fence() {
         assert_eq!(image.unfenced_sources("east").map(|source| source.left).collect::<Vec<_>>(), [left]);
         assert_eq!(image.moved_names("east").collect::<Vec<_>>(), [("t", MovedBy::Failover)]);
     }
+}
+
+#[test]
+fn a_fence_keeps_open_transactions_until_a_claim_gives_them_up() {
+    let mut image = at_level_7([]);
+    let name = "t".to_owned();
+    let configs = BTreeMap::new();
+    image
+        .apply(Command::CreateTopic { name, id: TOPIC, internal: false, assignments: vec![vec![1]], configs })
+        .unwrap();
+
+    let mut keeps_after_claim = |keeps_transactions| {
+        let claim = Claim { link: Uuid::from_u128(1), as_of: MetadataVersion(5) };
+        let fence = Some(Fence { link: "east".to_owned(), at_ms: 0, keeps_transactions });
+        apply_all(&mut image, [LinkChange::Claim { claim, topics: vec![(TOPIC, TopicGeneration(0))], fence }]);
+        image.topic("t").unwrap().fence.as_ref().unwrap().keeps_transactions
+    };
+    assert!(keeps_after_claim(true));
+    assert!(!keeps_after_claim(false));
+    assert!(!keeps_after_claim(true), "the first claim has arrived again");
 }

@@ -91,9 +91,11 @@ fn by_group<S: Site>(lead: &Lead<S>, positions: BTreeSet<MovedPosition>) -> Resu
     let mut groups = BTreeMap::new();
     for position in positions.into_iter().filter(|position| selection.has(&position.group)) {
         let kind = if position.is_share { GroupKind::Share } else { GroupKind::Consumer };
-        let group = groups
-            .entry((position.group.clone(), position.is_share))
-            .or_insert_with(|| HandedBackGroup { kind, name: position.group.clone(), positions: Vec::new() });
+        let group = groups.entry((position.group.clone(), position.is_share)).or_insert_with(|| HandedBackGroup {
+            kind,
+            name: position.group.clone(),
+            positions: Vec::new(),
+        });
         group.positions.push(position);
     }
     Ok(groups.into_values().collect())

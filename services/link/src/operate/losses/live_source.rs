@@ -56,7 +56,12 @@ async fn has_just_answered(site: &impl Site, link: &Arc<Link>) -> bool {
     silent_ms.is_some_and(|silent_ms| u128::from(silent_ms) < LIVE_SOURCE_PATIENCE.as_millis())
 }
 
-async fn look(site: &impl Site, source: &impl SourceCluster, link: &Link, leaving: &[LeavingTopic<'_>]) -> Result<LiveSource> {
+async fn look(
+    site: &impl Site,
+    source: &impl SourceCluster,
+    link: &Link,
+    leaving: &[LeavingTopic<'_>],
+) -> Result<LiveSource> {
     let names: Vec<&str> = leaving.iter().map(|topic| link.source_name(topic.name)).collect();
     let topics = source.topics(Some(&names)).await?;
     // The source has answered, so a topic counts as served unless its role says otherwise.
