@@ -54,8 +54,8 @@ pub(crate) enum Action {
     /// Copy the source's last positions and rules for the sealed mirrors. `Carried`.
     CarryRest,
     /// Below cluster level 7, which has no forks: move every group's position back that lies beyond these ends, and end
-    /// the transactions of the returning mirrors. From that level on: restore the positions from before an undone switch.
-    /// `Lowered`.
+    /// the transactions of the returning mirrors. From that level on: restore the positions from before an undone
+    /// switch. `Lowered`.
     LowerPositions(Ends),
     /// Look at the source's topics of the draining mirrors. `Inspected`.
     Inspect { is_fenced: bool },

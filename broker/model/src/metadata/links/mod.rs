@@ -83,7 +83,7 @@ pub struct Mirror {
     /// Present from a failover that was no rehearsal on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_fence: Option<SourceFence>,
-    /// This copy undoes a switch to this cluster, so its source knows nothing of the positions that were committed here.
+    /// This copy undoes a switch to this cluster, so its source lacks the positions that were committed here.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undoes_switch: bool,
     /// For [`Stage::Draining`]: the operator has not accepted that open transactions are aborted.

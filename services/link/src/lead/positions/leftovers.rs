@@ -1,5 +1,5 @@
-//! Handed-back positions (ADR 0082). Those of an undone switch go back at once. Those that the source lacks are removed,
-//! because no copied position would ever replace them.
+//! Handed-back positions (ADR 0082). Those of an undone switch go back at once. Those that the source lacks are
+//! removed, because no copied position would ever replace them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
