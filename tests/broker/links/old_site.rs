@@ -186,3 +186,38 @@ fn a_promotion_needs_consent_to_leave_a_topic_behind_that_a_rehearsal_has_delete
 
     west.refuses("link promote east", "the source's `orders` would stay behind");
 }
+
+#[test]
+fn a_rehearsal_that_becomes_a_failover_fences_the_source_of_a_topic_that_it_has_deleted() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link failover east --rehearsal");
+    west.run("topic delete orders");
+    assert!(!west.run("link status").contains(UNFENCED));
+
+    west.refuses("link failover east --topics orders", "the source still serves it");
+    east.write("orders", &numbers(5..6));
+
+    west.run("link failover east --accept live-source");
+    becomes(true, || is_fenced(&east, "orders"));
+    await_settled(&west);
+}
+
+#[test]
+fn a_failback_rewinds_an_unfenced_site_only_with_consent() {
+    for switch in ["link promote east --quiet 0s", "link failover east --accept live-source"] {
+        let ((_east, east), (_west, west)) = (one(), one());
+        mirrored(&east, &west);
+        west.run(switch);
+        await_settled(&west);
+        east.says("link unfence --topics orders", "unfenced 1 topic");
+        east.write("orders", &numbers(5..8));
+
+        west.refuses("link failback east", "an operator has unfenced its source");
+        east.write("orders", &numbers(8..9));
+
+        west.run("link failback east --accept live-source");
+        east.await_equal(&west, "orders", 0);
+    }
+}

@@ -170,7 +170,9 @@ async fn switch(site: &impl Site, request: &Switch) -> Result<SwitchPlan> {
 
     let selected: Vec<Seen<'_>> =
         view.mirrors().filter(|seen| selection.as_ref().is_none_or(|it| it.has(&seen.topic.name))).collect();
-    if selected.is_empty() && selection.is_some() {
+    let fences_deleted = matches!(request.kind, SwitchKind::Failover { is_rehearsal: false, .. })
+        && !old_site::deleted_topics(&view, selection.as_ref()).is_empty();
+    if selected.is_empty() && selection.is_some() && !fences_deleted {
         return Err(Refusal::NoSuchMirror(request.name.clone()).into());
     }
     if let Some(seen) = selected.iter().find(|seen| seen.mirror.stage == Stage::Returning) {
@@ -254,6 +256,8 @@ struct Move<'a> {
     end: Option<End>,
     /// The link fences the source when that answers.
     fences_source: bool,
+    /// A promotion waits for the open transactions of its source.
+    keeps_transactions: bool,
 }
 
 impl Move<'_> {
@@ -276,7 +280,10 @@ impl Move<'_> {
             for (topic, mirror) in
                 image.mirrors(name).filter(|(topic, _)| selection.is_none_or(|it| it.has(&topic.name)))
             {
-                if self.from.contains(&mirror.stage) && (mirror.stage, mirror.quiet_ms) != (self.to, self.quiet_ms) {
+                let has_arrived = mirror.stage == self.to
+                    && mirror.quiet_ms == self.quiet_ms
+                    && mirror.keeps_transactions == self.keeps_transactions;
+                if self.from.contains(&mirror.stage) && !has_arrived {
                     topics.push((topic.id, self.end.map(|end| vec![end; mirror.partitions.len()]).unwrap_or_default()));
                 }
             }
@@ -292,6 +299,7 @@ impl Move<'_> {
                 quiet_ms: self.quiet_ms,
                 as_of: Some(MetadataVersion(image.version)),
                 fences_source: self.fences_source,
+                keeps_transactions: self.keeps_transactions,
             };
             site.submit(vec![advance.into()]).await?;
         }

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{
     Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, SourceFence, Succession, is_local_setting,
 };
-use crate::metadata::{ClusterImage, Rejection, Topic};
+use crate::metadata::{ClusterImage, ClusterLevel, Rejection, Topic};
 
 pub(super) type Applied = Result<(), Rejection>;
 
@@ -41,7 +41,7 @@ impl ClusterImage {
                     mirror.partitions.resize(count, MirrorPartition::default());
                 })
             }
-            LinkChange::Advance { link, topics, from, to, quiet_ms, as_of, fences_source } => {
+            LinkChange::Advance { link, topics, from, to, quiet_ms, as_of, fences_source, keeps_transactions } => {
                 if as_of.is_some_and(|as_of| self.has_link_changed(&link, as_of)) {
                     return Ok(());
                 }
@@ -50,6 +50,7 @@ impl ClusterImage {
                     let mirror = self.topic_by_id(id).and_then(|topic| topic.mirror.as_ref());
                     if mirror.is_some_and(|mirror| mirror.link == link && from.contains(&mirror.stage)) {
                         self.advance_mirror(id, to, quiet_ms, &ends)?;
+                        self.change_mirror(id, |mirror| mirror.keeps_transactions = keeps_transactions)?;
                         if fences_source {
                             let since = MetadataVersion(self.version);
                             self.set_source_fence(&[id], Some(SourceFence::Owed { since }), since)?;
@@ -224,8 +225,10 @@ impl ClusterImage {
         let began_ms = new.began_ms;
         let NewMirror { id, source_id, configs, mut partitions, is_returning, generation, known_settings, .. } = new;
         let version = self.version_for_links();
+        let has_writers = self.level >= ClusterLevel::SAFEGUARDS;
 
         let begin = |topic: &mut Topic| {
+            let undoes_switch = has_writers && is_returning && generation < topic.succession.generation;
             partitions.resize(topic.partitions.len(), MirrorPartition::default());
             topic.configs.extend(configs.clone());
             topic.fence = None;
@@ -245,6 +248,8 @@ impl ClusterImage {
                 promoted_with: None,
                 began_ms,
                 source_fence: None,
+                undoes_switch,
+                keeps_transactions: false,
             }));
         };
         self.change_topic(id, begin).map(drop)

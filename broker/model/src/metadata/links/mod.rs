@@ -83,6 +83,12 @@ pub struct Mirror {
     /// Present from a failover that was no rehearsal on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_fence: Option<SourceFence>,
+    /// This copy undoes a switch to this cluster, so its source lacks the positions that were committed here.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undoes_switch: bool,
+    /// For [`Stage::Draining`]: the operator has not accepted that open transactions are aborted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_transactions: bool,
 }
 
 /// The state of the fence at the source of a failed-over topic.
@@ -95,6 +101,8 @@ pub enum SourceFence {
     Withheld,
     /// It was set, or is needless. It is never set again, because an operator may have lifted it.
     Settled,
+    /// The failover was a rehearsal. Only a [`LeftSource`] has this state, which a mirror stores as `None`.
+    Rehearsed,
 }
 
 /// A failed-over topic whose source may take writes.
@@ -163,6 +171,9 @@ pub struct Fence {
     /// The link's name in the other cluster.
     pub link: String,
     pub at_ms: i64,
+    /// This cluster does not abort the transactions that are open in the topic. Needs cluster level 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_transactions: bool,
 }
 
 /// A mirror to create, or a topic to turn into one.
@@ -237,6 +248,9 @@ pub enum LinkChange {
         /// The topics that move owe their sources a fence. Needs cluster level 7.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         fences_source: bool,
+        /// Becomes [`Mirror::keeps_transactions`]. Needs cluster level 7.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_transactions: bool,
     },
     Stop {
         id: Uuid,
@@ -383,7 +397,7 @@ impl ClusterImage {
             .filter_map(|(name, moved)| Some(UnfencedSource { name, topic_id: None, left: moved.left? }));
 
         let sources = present.chain(deleted).take_while(move |_| !is_turned);
-        sources.filter(|source| source.left.fence != SourceFence::Settled)
+        sources.filter(|source| matches!(source.left.fence, SourceFence::Owed { .. } | SourceFence::Withheld))
     }
 
     /// This version, if the cluster level lets links record versions and generations.
