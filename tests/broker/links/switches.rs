@@ -71,7 +71,7 @@ fn a_rehearsed_failover_is_undone_from_the_common_prefix() {
 
     west.await_equal(&east, "orders", 0);
     assert_eq!(west.read("orders.set-aside", 0)[..4], numbers(100..104));
-    assert_eq!(west.committed("rehearsal", "orders"), Some(5));
+    assert_eq!(west.committed("rehearsal", "orders"), None);
 }
 
 #[test]
