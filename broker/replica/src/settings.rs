@@ -144,7 +144,6 @@ pub fn log_config(topic: &TopicConfig) -> LogConfig {
         compact_before: i64::MAX,
         compacts_newest: false,
         has_bulk_appends: false,
-        notes_commits: false,
         min_cleanable_dirty_ratio: topic.min_cleanable_dirty_ratio,
         min_compaction_lag_ms: topic.min_compaction_lag_ms,
         max_compaction_lag_ms: topic.max_compaction_lag_ms,

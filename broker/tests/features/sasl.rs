@@ -4,11 +4,14 @@
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use thalweg_client::topic_name;
+use thalweg_protocol::messages::create_topics_request::CreatableTopic;
+use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::{
-    AlterUserScramCredentialsRequest, ApiVersionsRequest, CreateDelegationTokenRequest, DescribeDelegationTokenRequest,
-    DescribeUserScramCredentialsRequest, ExpireDelegationTokenRequest, IncrementalAlterConfigsRequest, MetadataRequest,
-    RenewDelegationTokenRequest,
+    AlterUserScramCredentialsRequest, ApiVersionsRequest, CreateDelegationTokenRequest, CreateTopicsRequest,
+    DescribeDelegationTokenRequest, DescribeUserScramCredentialsRequest, ExpireDelegationTokenRequest, FetchRequest,
+    IncrementalAlterConfigsRequest, MetadataRequest, RenewDelegationTokenRequest,
 };
 use thalweg_protocol::scram::{self, Mechanism};
 use thalweg_testkit::{Broker, Cluster, Options, free_ports, soon};
@@ -294,6 +297,25 @@ fn a_session_goes_on_when_its_client_authenticates_again() {
     assert_eq!(client.wire.ask(9, &MetadataRequest::default()).brokers.len(), 1);
     std::thread::sleep(Duration::from_millis(2_500));
     assert!(matches!(client.wire.try_ask(9, &MetadataRequest::default()), Err(Reply::Closed)), "it has expired");
+    broker.stop();
+}
+
+#[test]
+fn a_fetch_waits_no_longer_than_its_session_lasts() {
+    let (mut broker, address) = start(Options::default().property("connections.max.reauth.ms", 4_000));
+    let log_in = || {
+        let mut client = Speaker::connect(&address);
+        assert_eq!(client.plain(ADMIN), Ok(4_000));
+        client.wire
+    };
+    let topic = CreatableTopic::default().with_name(topic_name("quiet")).with_num_partitions(1);
+    let create = CreateTopicsRequest::default().with_topics(vec![topic.with_replication_factor(1)]);
+    assert_eq!(log_in().ask(5, &create.with_timeout_ms(30_000)).topics[0].error_code, 0);
+
+    let partition = FetchPartition::default().with_partition_max_bytes(1000);
+    let topic = FetchTopic::default().with_topic(topic_name("quiet")).with_partitions(vec![partition]);
+    let fetch = FetchRequest::default().with_max_wait_ms(600_000).with_min_bytes(1).with_topics(vec![topic]);
+    soon(|| (log_in().ask(11, &fetch).responses[0].partitions[0].error_code == 0).then_some(()));
     broker.stop();
 }
 

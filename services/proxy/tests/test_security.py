@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import requests
 
-from api import LATEST, Api, ok, place, refusal, unique
+from api import LATEST, Api, media, ok, place, refusal, unique
 from nodes import run, single, three
 from waiting import eventually
 
@@ -189,6 +189,30 @@ def test_a_deleted_user_gets_no_later_record(nodes, keys, alice, topic, polled):
             alice.fill(topic, ["after"])
             assert events.next("error")["error_code"] == 40101
             assert refusal(waiting.result()) == 40101
+
+
+@pytest.mark.parametrize("route", ["v2", "v3", "registry"])
+def test_a_body_that_follows_its_users_deletion_changes_nothing(nodes, keys, alice, topic, route):
+    user = unique()
+    nodes[0].thalweg(f"acl grant {user} --topic {topic} --operation all")
+    nodes[0].thalweg(f"user create {user}", given=PASSWORD)
+    api = over_tls(nodes[0], keys, auth=(user, PASSWORD))
+    eventually(lambda: topic in ok(api.get("/topics")))
+    path, media_type, body = {
+        "v2": (f"/topics/{topic}", media("json"), {"records": [{"value": 1}]}),
+        "v3": (f"{api.v3}/topics/{topic}/records", "application/json", {"value": {"type": "JSON", "data": 1}}),
+        "registry": (f"/subjects/{topic}-value/versions", "application/json", {"schema": '"long"'}),
+    }[route]
+    if route == "registry":
+        api.url = f"https://{nodes[0].host}:8081"
+
+    def late_body():
+        # Headers that arrived after the deletion would be refused in any case.
+        time.sleep(1)
+        nodes[0].thalweg(f"user delete {user}")
+        yield json.dumps(body).encode()
+
+    assert api.post(path, late_body(), {"Content-Type": media_type}).status_code == 401
 
 
 def test_an_instance_has_the_groups_of_its_latest_token(nodes, keys, alice, topic):

@@ -118,25 +118,41 @@ impl Logins {
         }
         let header = headers.get(AUTHORIZATION).ok_or(LoginError::Missing)?;
         let digest = Sha256::digest(header).into();
+        if let Some(caller) = self.remembered(digest, peer.address) {
+            return Ok(caller);
+        }
+        let credentials = header.to_str().ok().and_then(credentials).ok_or(LoginError::Malformed)?;
+        let address = peer.address;
+        let attempt = Attempt { credentials, digest, address };
+        let logins = Arc::clone(self);
+        let checked = self.checker.run(move || logins.check_once(&attempt)).await;
+        if checked.is_err() {
+            tokio::time::sleep(config.sasl.failure_delay).await;
+        }
+        checked
+    }
+
+    fn remembered(&self, digest: HeaderDigest, address: SocketAddr) -> Option<Caller> {
+        let host = self.broker.host();
         let metadata_version = host.image().version;
         let holds = |recent: &&Recent| {
             recent.metadata_version == metadata_version
                 && recent.at.elapsed() < LOGIN_LIFETIME
                 && recent.login.expires_ms.is_none_or(|expires_ms| host.date_ms() < expires_ms)
         };
-        if let Some(recent) = self.recent().get(&(digest, peer.address.ip())).filter(holds) {
-            return Ok(Caller { principal: recent.login.principal.clone(), address: peer.address });
-        }
-        let credentials = header.to_str().ok().and_then(credentials).ok_or(LoginError::Malformed)?;
-        let address = peer.address;
-        let attempt = Attempt { credentials, digest, address };
-        let logins = Arc::clone(self);
-        let checked = self.checker.run(move || logins.check(&attempt)).await;
-        if checked.is_err() {
-            tokio::time::sleep(config.sasl.failure_delay).await;
-        }
+        let principal = self.recent().get(&(digest, address.ip())).filter(holds)?.login.principal.clone();
+        Some(Caller { principal, address })
+    }
 
-        let login = checked?;
+    /// Blocks. After a change of the metadata, all streams of a user queue here, and only the first needs a hash.
+    fn check_once(&self, attempt: &Attempt) -> Result<Caller, LoginError> {
+        let Attempt { digest, address, .. } = *attempt;
+        if let Some(caller) = self.remembered(digest, address) {
+            return Ok(caller);
+        }
+        let metadata_version = self.broker.host().image().version;
+        let login = self.check(attempt)?;
+
         let caller = Caller { principal: login.principal.clone(), address };
         let mut recent = self.recent();
         if recent.len() >= LOGINS_CACHED_MAX {

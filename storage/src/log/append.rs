@@ -63,8 +63,7 @@ impl PartitionLog {
         if let (Some(header), Some(undo)) = (&header, &undo)
             && header.attributes.is_transactional()
         {
-            self.producers
-                .note_for_aborts(header, control, undo, self.config.notes_commits, || self.shared.disk.instant());
+            self.producers.note_for_aborts(header, control, undo, || self.shared.disk.instant());
         }
         let part = header.and_then(|header| Part::of(&header, control));
         self.terms.note(entry.term, entry.index, base_offset);

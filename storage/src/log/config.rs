@@ -32,9 +32,6 @@ pub struct LogConfig {
     pub compacts_newest: bool,
     /// Batches arrive many at a time, as a mirror's do. The first of them then already gather for a direct append.
     pub has_bulk_appends: bool,
-    /// A commit counts as an abort in `producers::Aborts`. This is for a log whose transactional batches have no
-    /// sequences: nothing else tells a delayed request of a committed transaction from a new one.
-    pub notes_commits: bool,
     /// `min.cleanable.dirty.ratio`
     pub min_cleanable_dirty_ratio: f64,
     /// `min.compaction.lag.ms`
@@ -72,7 +69,6 @@ impl Default for LogConfig {
             compact_before: i64::MAX,
             compacts_newest: false,
             has_bulk_appends: false,
-            notes_commits: false,
             min_cleanable_dirty_ratio: 0.5,
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: i64::MAX,

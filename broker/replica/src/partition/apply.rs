@@ -17,6 +17,8 @@ impl Partition {
         if change.is_leader() {
             self.replication = Replication::of(self.replicas.len());
             self.elected_at = Some(self.log.borrow().exact_instant());
+        } else if change.leader.is_some() && self.replaced_at < self.elected_at {
+            self.replaced_at = Some(self.log.borrow().exact_instant());
         }
         self.verifications.forget();
         self.forget_cached();

@@ -1,12 +1,13 @@
 //! Keeps the delayed requests of an aborted transaction out of the next one, for producers without KIP-890
 //! (docs/adr/0074-delayed-batches.md). Neither refusal is fatal to a client.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, ProduceRejection};
 use thalweg_protocol::{ProducerEpoch, ProducerId};
-use thalweg_storage::log::producers::{SequenceCheck, Superseded};
+use thalweg_storage::log::producers::{ProducerState, SequenceCheck, Superseded};
 
 use super::Partition;
 
@@ -19,24 +20,58 @@ pub(super) fn reused_sequences() -> ProduceRejection {
     ProduceRejection::new(ErrorCode::UnknownProducerId, why)
 }
 
+/// Producers without an open transaction are forgotten once a partition knows this many.
+const COMMITTERS_KEPT: usize = 4096;
+
+/// The opening of the newest connection on which each producer has committed offsets.
+#[derive(Default)]
+pub(super) struct Committers {
+    newest: BTreeMap<(ProducerId, ProducerEpoch), Instant>,
+    /// How many the last pruning has left.
+    kept: usize,
+}
+
+impl Committers {
+    fn admit(&mut self, producer: (ProducerId, ProducerEpoch), connected_at: Instant) -> bool {
+        let newest = self.newest.entry(producer).or_insert(connected_at);
+        *newest = connected_at.max(*newest);
+        *newest == connected_at
+    }
+
+    fn prune(&mut self, producers: &ProducerState) {
+        if self.newest.len() < COMMITTERS_KEPT.max(2 * self.kept) {
+            return;
+        }
+        self.newest.retain(|(id, epoch), _| {
+            producers.get(*id).is_some_and(|entry| entry.epoch == *epoch && entry.transaction_first_offset.is_some())
+        });
+        self.kept = self.newest.len();
+    }
+}
+
 impl Partition {
-    /// Notes the connection of a transactional batch or offset commit.
+    /// Notes the connection of a transactional offset commit. It has no sequence, so a delayed one would replace a
+    /// later one.
     ///
     /// # Errors
-    /// [`SUPERSEDED`], if the request may belong to an aborted transaction, or an offset commit to a committed one.
-    pub fn admit_connection(
+    /// [`SUPERSEDED`], if the producer may have given that connection up.
+    pub fn admit_committer(
         &mut self,
         producer: ProducerId,
         epoch: ProducerEpoch,
         connected_at: Instant,
     ) -> Result<(), ErrorCode> {
-        let admitted = self.log.borrow_mut().admit_connection(producer, epoch, connected_at, self.elected_at);
-        admitted.map_err(|Superseded| SUPERSEDED)
+        self.check_unreplaced_since(connected_at)?;
+        self.committers.prune(self.log.borrow().producers());
+        if self.committers.admit((producer, epoch), connected_at) { Ok(()) } else { Err(SUPERSEDED) }
     }
 
-    /// When this leader took over from an earlier one. `None` for a follower, and for the partition's first leader.
-    pub fn succeeded_at(&self) -> Option<Instant> {
-        if self.leads() && self.leader_epoch().0 > 0 { self.elected_at } else { None }
+    /// A coordinator that leads again cannot know which connections a producer has used at the one in between.
+    ///
+    /// # Errors
+    /// [`SUPERSEDED`], if the connection is from an earlier leadership of this replica.
+    pub fn check_unreplaced_since(&self, connected_at: Instant) -> Result<(), ErrorCode> {
+        if Some(connected_at) < self.replaced_at { Err(SUPERSEDED) } else { Ok(()) }
     }
 
     /// Refuses a batch that may be delayed, or whose sequences a delayed one has taken. `check` is that of its sequences.
@@ -47,8 +82,11 @@ impl Partition {
         check: SequenceCheck,
         connected_at: Instant,
     ) -> Result<(), ProduceRejection> {
-        self.admit_connection(header.producer_id, header.producer_epoch, connected_at).map_err(|code| {
-            ProduceRejection::new(code, "its producer has aborted a transaction, and has moved to another connection")
+        let (producer, epoch) = (header.producer_id, header.producer_epoch);
+        let admitted = self.log.borrow_mut().admit_connection(producer, epoch, connected_at, self.elected_at);
+        admitted.map_err(|Superseded| {
+            let why = "its producer has aborted a transaction, and has moved to another connection";
+            ProduceRejection::new(SUPERSEDED, why)
         })?;
 
         let is_out_of_order = check == SequenceCheck::Reject(ErrorCode::OutOfOrderSequenceNumber);

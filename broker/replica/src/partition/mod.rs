@@ -110,6 +110,9 @@ pub struct Partition {
     /// Unknown producers that must resend their first batch.
     turned_away: turned_away::TurnedAway,
     elected_at: Option<std::time::Instant>,
+    /// When this replica last learnt that another had taken over from it.
+    replaced_at: Option<std::time::Instant>,
+    committers: delayed::Committers,
     mirror: Option<Arc<Mirror>>,
     fence: Option<Arc<Fence>>,
     /// Producers may retry until then. The fence's first refusal sets it.
@@ -180,6 +183,8 @@ impl Partition {
             verifications: verification::Verifications::default(),
             turned_away: turned_away::TurnedAway::default(),
             elected_at: None,
+            replaced_at: None,
+            committers: delayed::Committers::default(),
             mirror: None,
             fence: None,
             fence_retries_until: None,
@@ -219,7 +224,6 @@ impl Partition {
         self.forks.last = info.forks.last().copied();
         self.forks.revivals = info.forks.own().filter(|fork| fork.offset < fork.kept_end).copied().collect();
         let mut log_config = self.held_for_link(settings::log_config(&self.config));
-        log_config.notes_commits = matches!(OwnTopic::of(topic), Some(OwnTopic::Offsets));
         // Cuts read the recent history of the coordinators' logs.
         log_config.compacts_newest = OwnTopic::of(topic).is_none() && log_config.max_compaction_lag_ms < i64::MAX;
         self.log.borrow_mut().set_config(log_config);

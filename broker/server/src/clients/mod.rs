@@ -266,6 +266,11 @@ impl Client {
         self.sasl.as_ref()
     }
 
+    /// The time until its login expires, if it does.
+    pub fn login_left(&self) -> Option<Duration> {
+        Some(self.sasl()?.borrow().ends()?.saturating_duration_since(Instant::now()))
+    }
+
     /// Whether the client still has to complete SASL authentication.
     pub fn is_stranger(&self) -> bool {
         self.sasl().is_some_and(|session| !session.borrow().is_done())

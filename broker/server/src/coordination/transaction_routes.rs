@@ -61,13 +61,7 @@ where
     let of = id.to_owned();
     let admit_and_ask = move |core: Core, shard: GroupId| async move {
         let hosted = core.loaded_shard::<TransactionShard>(shard).await?;
-
-        // A new coordinator cannot know whether the producer has used a newer connection at an earlier one.
-        let elected_at = core.with_partition(shard, |partition| partition.succeeded_at()).flatten();
-        if elected_at.is_some_and(|elected_at| connected_at < elected_at) {
-            return Err(SUPERSEDED);
-        }
-
+        core.with_partition(shard, |partition| partition.check_unreplaced_since(connected_at)).unwrap_or(Ok(()))?;
         let is_newest = hosted.shard.borrow_mut().admit_connection(&of, producer, connected_at)?;
         if !is_newest {
             return Err(SUPERSEDED);

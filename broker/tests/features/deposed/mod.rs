@@ -9,7 +9,8 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
     AddOffsetsToTxnRequest, ApiVersionsRequest, ConsumerGroupHeartbeatRequest, DescribeTransactionsRequest,
-    EndTxnRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest, ProducerId, TopicName, TransactionalId,
+    ElectLeadersRequest, EndTxnRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest, ProducerId, TopicName,
+    TransactionalId,
 };
 use thalweg_testkit::{Broker, Cluster, Options, Signal};
 
@@ -59,19 +60,24 @@ fn resume_alone<T>(cluster: &Cluster, old: i32, answer: impl FnOnce() -> T) -> T
 
 /// Returns the coordinator, and a commit that it refuses because no transaction has begun.
 fn init(cluster: &Cluster) -> (i32, EndTxnRequest) {
+    init_as(cluster, "paused", 0)
+}
+
+fn init_as(cluster: &Cluster, id: &'static str, paused: i32) -> (i32, EndTxnRequest) {
+    let id = TransactionalId(StrBytes::from_static_str(id));
     let init = InitProducerIdRequest::default()
-        .with_transactional_id(Some(TransactionalId(KEY)))
+        .with_transactional_id(Some(id.clone()))
         .with_transaction_timeout_ms(600_000)
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
-    let mut commit = EndTxnRequest::default().with_transactional_id(TransactionalId(KEY)).with_committed(true);
-    at_coordinator(cluster, TRANSACTION, 0, |client| {
+    let mut commit = EndTxnRequest::default().with_transactional_id(id).with_committed(true);
+    at_coordinator(cluster, TRANSACTION, paused, |client| {
         let answer = client.ask(5, &init);
         (commit.producer_id, commit.producer_epoch) = (answer.producer_id, answer.producer_epoch);
         answer.error_code == 0
     });
     let refuses = |client: &mut Client| client.ask(5, &commit).error_code == ErrorCode::InvalidTxnState.code();
-    (at_coordinator(cluster, TRANSACTION, 0, refuses), commit)
+    (at_coordinator(cluster, TRANSACTION, paused, refuses), commit)
 }
 
 #[test]
@@ -89,9 +95,7 @@ fn a_commit_is_not_refused_for_a_transaction_that_began_at_the_successor() {
         .with_producer_epoch(commit.producer_epoch)
         .with_group_id(GroupId(KEY));
     at_coordinator(&cluster, GROUP, old, |_| true);
-    at_coordinator(&cluster, TRANSACTION, old, |client| {
-        client.try_ask(3, &add).is_ok_and(|answer| answer.error_code == 0)
-    });
+    at_coordinator(&cluster, TRANSACTION, old, |client| client.ask(3, &add).error_code == 0);
     let answer = resume_alone(&cluster, old, || client.response::<EndTxnRequest>(5, PATIENCE).unwrap());
     assert_eq!(answer.error_code, ErrorCode::NotCoordinator.code());
     at_coordinator(&cluster, TRANSACTION, 0, |client| client.ask(5, &commit).error_code == 0);
@@ -99,7 +103,7 @@ fn a_commit_is_not_refused_for_a_transaction_that_began_at_the_successor() {
 
 /// With `socket.max.fails=0`, librdkafka repeats a request on the same connection, so both can be delayed.
 #[test]
-fn delayed_aborts_on_a_connection_from_before_an_election_end_no_transaction() {
+fn only_a_coordinator_that_returns_closes_the_connections_from_before_an_election() {
     let cluster = start();
     let (_, commit) = init(&cluster);
     let add = AddOffsetsToTxnRequest::default()
@@ -107,29 +111,38 @@ fn delayed_aborts_on_a_connection_from_before_an_election_end_no_transaction() {
         .with_producer_id(commit.producer_id)
         .with_producer_epoch(commit.producer_epoch)
         .with_group_id(GroupId(KEY));
-    let adds = |client: &mut Client| client.try_ask(3, &add).is_ok_and(|answer| answer.error_code == 0);
+    let adds = |client: &mut Client| client.ask(3, &add).error_code == 0;
+    at_coordinator(&cluster, GROUP, 0, |_| true);
     let old = at_coordinator(&cluster, TRANSACTION, 0, adds);
     let mut earlier = [1, 2, 3].map(|node| Client::connect(cluster.get(node).bootstrap()));
     for client in &mut earlier {
         client.ask(0, &ApiVersionsRequest::default());
     }
 
-    // A description tells the successor of no connection.
+    // No request that was meant for the old coordinator is on a connection to its successor.
     cluster.get(old).pause();
-    let describe = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(KEY)]);
-    let describes = |client: &mut Client| client.ask(0, &describe).transaction_states[0].error_code == 0;
-    let successor = at_coordinator(&cluster, TRANSACTION, old, describes);
+    let successor = at_coordinator(&cluster, TRANSACTION, old, adds);
+    let (_, other) = init_as(&cluster, "other", old);
+    let add_other = add.clone().with_transactional_id(other.transactional_id);
+    let add_other = add_other.with_producer_id(other.producer_id).with_producer_epoch(other.producer_epoch);
+    assert_eq!(earlier[successor as usize - 1].ask(3, &add_other).error_code, 0);
 
-    let delayed = &mut earlier[successor as usize - 1];
+    cluster.get(old).signal(Signal::Continue);
+    let elect = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(5_000);
+    let describe = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(KEY)]);
+    until(|| {
+        let mut client = Client::connect(cluster.get(old).bootstrap());
+        client.ask(2, &elect);
+        (client.ask(0, &describe).transaction_states[0].error_code == 0).then_some(())
+    });
+
+    let delayed = &mut earlier[old as usize - 1];
     let abort = commit.clone().with_committed(false);
     for _ in 0..2 {
         assert!(!delayed.try_ask(3, &abort).is_ok_and(|answer| answer.error_code == 0));
     }
     assert!(matches!(delayed.reply(PATIENCE), Reply::Closed));
-
-    let commits = |client: &mut Client| client.try_ask(3, &commit).is_ok_and(|answer| answer.error_code == 0);
-    at_coordinator(&cluster, TRANSACTION, old, commits);
-    cluster.get(old).signal(Signal::Continue);
+    at_coordinator(&cluster, TRANSACTION, 0, |client| client.ask(3, &commit).error_code == 0);
 }
 
 /// The coordinator cannot tell whether it has a successor.

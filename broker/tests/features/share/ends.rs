@@ -6,7 +6,7 @@ use thalweg_client::{text, topic_name};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::read_share_group_state_request::{PartitionData, ReadStateData};
 use thalweg_protocol::messages::{DeleteTopicsRequest, ReadShareGroupStateRequest};
-use thalweg_testkit::{Broker, Options};
+use thalweg_testkit::{Broker, Options, operate};
 use uuid::Uuid;
 
 use crate::share_member::{Ack, Delivered, Member, create_group, create_topic, produce};
@@ -20,7 +20,11 @@ const WAIT_MS: i32 = 15_000;
 
 /// A broker with ten records, and the topic's id.
 fn start() -> (Broker, Uuid) {
-    let options = Options::default()
+    start_with(Options::default())
+}
+
+fn start_with(options: Options) -> (Broker, Uuid) {
+    let options = options
         .property("share.coordinator.state.topic.num.partitions", 3)
         .property("offsets.topic.num.partitions", 1)
         .property("group.share.max.record.lock.duration.ms", LOCK_MS)
@@ -74,6 +78,27 @@ fn a_session_that_ends_ends_the_wait_of_another_member() {
     drop(first);
     assert_eq!(waits.join().unwrap().unwrap(), all(2));
     broker.stop();
+}
+
+#[test]
+fn a_member_that_waits_gets_no_record_after_a_denial() {
+    for resource in [format!("--topic {TOPIC}"), format!("--group {GROUP}")] {
+        let options = Options::default()
+            .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+            .property("allow.everyone.if.no.acl.found", true);
+        let (mut broker, topic) = start_with(options);
+        operate(broker.bootstrap(), &format!("acl grant ANONYMOUS {resource} --operation all"));
+        let mut member = member(&broker, 2, topic);
+        assert_eq!(member.fetch(10, 10_000, &[]).unwrap().delivered, all(1));
+
+        let waits = std::thread::spawn(move || member.fetch(10, WAIT_MS, &[]).map(|fetched| fetched.delivered));
+        // A fetch that began after the denial would be refused in any case.
+        std::thread::sleep(Duration::from_millis(300));
+        operate(broker.bootstrap(), &format!("acl deny ANONYMOUS {resource} --operation read"));
+        assert_eq!(produce(&mut Client::connect(broker.bootstrap()), TOPIC, 0, 1), Some(10));
+        assert_eq!(waits.join().unwrap().unwrap_or_default(), [], "{resource}");
+        broker.stop();
+    }
 }
 
 /// After a restart no shard of the share coordinator is loaded yet.

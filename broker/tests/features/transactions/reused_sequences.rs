@@ -324,6 +324,16 @@ fn a_delayed_offset_of_a_committed_transaction_does_not_replace_that_of_the_next
 }
 
 #[test]
+fn a_delayed_offset_does_not_replace_a_later_one_of_its_transaction() {
+    let (broker, mut producer) = start("CreateTime");
+    let [mut old, mut new] = [connect(&broker), connect(&broker)];
+    add_group(&mut producer);
+    assert!(commit_offset(&producer, &mut new, 20));
+    assert!(!commit_offset(&producer, &mut old, 10));
+    assert_closes(&mut old);
+}
+
+#[test]
 fn a_commit_closes_no_connection_for_records() {
     let (broker, mut producer) = start("CreateTime");
     let [mut old, mut new] = [connect(&broker), connect(&broker)];

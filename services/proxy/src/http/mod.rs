@@ -98,6 +98,10 @@ impl Proxy {
             let received = receive(body, bytes_max, self.requests.transfer(&connection.occupant)).await?;
             call.body = received.bytes.into();
             _memory = received.memory;
+            // A body can take a minute.
+            if has_body {
+                call.check_login().await?;
+            }
         }
         // Keys and values stay text, and the routes with records pay for their lists.
         if !route.kind.has_records() {

@@ -28,7 +28,10 @@ pub(crate) async fn post(call: &Rc<Call>) -> Result<Reply> {
     };
 
     let mut source = Source { body, buffer: Vec::new(), splitter: Splitter::default(), memory: None };
-    let first = first_lines(store(call, &source.next(call).await?).await?)?;
+    let text = source.next(call).await?;
+    call.check_login().await?;
+    let first = first_lines(store(call, &text).await?)?;
+    drop(text);
     let (reply, outlet) = Reply::in_parts(call.wire(), BACKLOG_PARTS);
     let call = Rc::clone(call);
     spawn_local(async move {

@@ -56,6 +56,8 @@ impl Site for Server {
                     receive(&mut body, BODY_BYTES_MAX, self.bodies.transfer(occupant)).await.map_err(&mut refusal)?;
                 request.body = received.bytes.into();
                 memory = received.memory;
+                // A body can take a minute.
+                self.logins.authenticate(&head.headers, peer).await?;
             }
             let response = self.service.answer(Asked { request, caller, _memory: memory }).await?;
             Ok((response.status, self.counted(response.body, occupant).await?))

@@ -3,8 +3,6 @@
 //!
 //! Such a request arrives on a connection that its client has given up. librdkafka also gives its sequences to other
 //! records. Every replica notes the aborts, because it may lead when the request arrives. No file has this state.
-//!
-//! In a log with `LogConfig::notes_commits`, a commit counts as an abort here.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -69,11 +67,9 @@ impl ProducerState {
         header: &BatchHeader,
         control: Option<Control>,
         undo: &ProducerUndo,
-        notes_commits: bool,
         now: impl FnOnce() -> Instant,
     ) {
-        let Some(Control::End { marker, .. }) = control else { return };
-        if !notes_commits && !matches!(marker, Marker::Abort) {
+        if !matches!(control, Some(Control::End { marker: Marker::Abort, .. })) {
             return;
         }
         // The marker has fenced its transaction. Without an open one, the earlier epoch can be an earlier producer's.

@@ -68,7 +68,7 @@ pub struct ProducerEntry {
     pub coordinator_epoch: i32,
     /// First offset of the open transaction.
     pub transaction_first_offset: Option<KafkaOffset>,
-    /// Set once this node has seen an abort in `epoch`, or a commit with `LogConfig::notes_commits`.
+    /// Set once this node has seen an abort in `epoch`.
     pub aborts: Option<Rc<Aborts>>,
 }
 

@@ -68,9 +68,7 @@ async fn decode_and_fetch(context: Context, body: Bytes) -> Answer {
 }
 
 async fn fetch(context: Context, request: FetchRequest) -> Answer {
-    // Cap the wait, because a disconnect may go unnoticed until the wait ends.
-    let wait_max = context.core.shared.config.connections_max_idle;
-    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(wait_max);
+    let wait = granted_wait(&context, request.max_wait_ms);
     let mut limits = limits(&context, &request, wait);
     let (mode, partitions) = match open_session(&context, request, &limits).await {
         Ok(opened) => opened,
@@ -109,6 +107,14 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
         context.discard(Rc::into_inner(partitions)).await;
     }
     answer
+}
+
+/// How long a fetch may wait. A disconnect may go unnoticed until the wait ends, and no record may follow the expiry
+/// of the login.
+pub(crate) fn granted_wait(context: &Context, asked_ms: i32) -> Duration {
+    let asked = Duration::from_millis(u64::try_from(asked_ms).unwrap_or(0));
+    let wait = asked.min(context.core.shared.config.connections_max_idle);
+    context.client.login_left().map_or(wait, |left| wait.min(left))
 }
 
 fn loan(held: Held, outcomes: &Outcomes) -> Loan {

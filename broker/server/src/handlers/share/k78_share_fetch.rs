@@ -10,7 +10,7 @@
 //! - v2 an optional strict record limit (KIP-1206); a request that renews acquisition locks reads nothing (KIP-1222)
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -21,6 +21,7 @@ use thalweg_coordinator::share::StateKey;
 use thalweg_coordinator::share::partition::{Acknowledgement, Wanted};
 use thalweg_model::CoreId;
 use thalweg_model::limits::SHARE_FETCH_RECORDS_MAX;
+use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::share_fetch_request::{FetchTopic, ForgottenTopic};
 use thalweg_protocol::messages::share_fetch_response::{AcquiredRecords, PartitionData, ShareFetchableTopicResponse};
@@ -33,7 +34,7 @@ use super::fetch::{Got, Item, Left, Order, acquire, wait};
 use crate::clients::fetch::memory::Held;
 use crate::clients::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::creation;
-use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
+use crate::handlers::fetch::k01_fetch::{PAUSE_INSTEAD_OF_WAIT, granted_wait};
 use crate::handlers::share;
 use crate::handlers::stepwise::{self, Pace};
 use crate::reads::watch::{Waits, until};
@@ -75,8 +76,8 @@ async fn fetch(context: &Context, mut request: ShareFetchRequest) -> Result<Answ
     let asked = stepwise::apart(context, move || Asked::of(&topics, &forgotten, renews)).await;
 
     share::check_enabled(&context.core)?;
-    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-    let deadline = Instant::now() + wait.min(context.core.shared.config.connections_max_idle);
+    let wait = granted_wait(context, request.max_wait_ms);
+    let deadline = Instant::now() + wait;
     let member = share::member(context, request.group_id.clone(), request.member_id.clone())?;
     let knows_mode = (BATCH_OPTIMIZED..=RECORD_LIMIT).contains(&request.share_acquire_mode);
     if !knows_mode || (request.is_renew_ack && reads(&request)) {
@@ -217,8 +218,9 @@ async fn gather(
     all: Left,
     deadline: Instant,
 ) -> (Vec<(TopicIndex, Got)>, Option<Held>) {
-    let (by_owner, mut refused) = plan(context, member, wanted).await;
     loop {
+        // A right can be withdrawn during a wait.
+        let (by_owner, mut refused) = plan(context, member, wanted).await;
         let (mut found, held) = acquire_admitted(context, member, &by_owner, all, deadline).await;
         let settled = !refused.is_empty() || found.iter().any(Got::is_news);
         // Waiting is useless if the response cannot hold any records.
@@ -278,10 +280,11 @@ type ByOwner = BTreeMap<CoreId, Vec<Item>>;
 
 async fn plan(context: &Context, member: &Member, wanted: &[TopicIndex]) -> (ByOwner, Vec<Got>) {
     let (mut by_owner, mut refused) = (ByOwner::new(), Vec::new());
+    let allowed = context.check_group(Operation::Read, &member.group);
     let mut pace = Pace::of_partitions();
     for (slot, partition) in wanted.iter().enumerate() {
         pace.advance().await;
-        match share::find(context, *partition) {
+        match allowed.and_then(|()| share::find(context, *partition)) {
             Ok(group) => {
                 let key = StateKey { group: member.group.clone(), topic: partition.0, partition: partition.1 };
                 by_owner.entry(context.core.owner(group)).or_default().push(Item { slot, group, key });

@@ -123,7 +123,7 @@ async fn store(context: &Context, request: TxnOffsetCommitRequest) -> Result<Txn
     let connected_at = (context.version < ADDS_GROUP_FROM).then_some(context.client.opened);
     let admit = move |core: &Core, shard: GroupId| {
         let Some(connected_at) = connected_at else { return Ok(()) };
-        core.with_partition(shard, |partition| partition.admit_connection(producer, epoch, connected_at))
+        core.with_partition(shard, |partition| partition.admit_committer(producer, epoch, connected_at))
             .unwrap_or(Ok(()))
     };
     let asked = groups::tell_if(context, &group, admit, move |shard, caller, now| {

@@ -184,6 +184,11 @@ impl Session {
         }
     }
 
+    /// When the session expires, unless its client authenticates again.
+    pub fn ends(&self) -> Option<Instant> {
+        self.established.as_ref()?.ends
+    }
+
     pub const fn is_revoked(&self) -> bool {
         self.revoked.is_some()
     }
@@ -214,7 +219,7 @@ impl Session {
 
     /// A client may re-authenticate even after its session expires. Other requests must arrive before the expiry.
     fn admit_known(&mut self, is_handshake: bool, now: Instant) -> Result<(), String> {
-        let Some(ends) = self.established.as_ref().and_then(|established| established.ends) else { return Ok(()) };
+        let Some(ends) = self.ends() else { return Ok(()) };
         let is_early = self.reauthenticated.is_some_and(|last| now < last + REAUTHENTICATION_INTERVAL_MIN);
         if is_handshake && !is_early {
             self.reauthenticated = Some(now);
