@@ -15,7 +15,7 @@ use thalweg_service::{Caller, Denial};
 use crate::Console;
 use crate::clients::Purpose;
 use crate::limits::CHANGE_TIMEOUT;
-use crate::login::Identity;
+use crate::login::{Identity, Pass};
 use crate::params::Params;
 use crate::problem::{Problem, Result};
 use crate::ui::Review;
@@ -24,6 +24,7 @@ pub(crate) struct Visit {
     pub(crate) console: Rc<Console>,
     pub(crate) caller: Caller,
     pub(crate) identity: Identity,
+    pub(crate) pass: Pass,
     pub(crate) rights: Rights,
     pub(crate) headers: HeaderMap,
     /// Without the base, and still percent-encoded.

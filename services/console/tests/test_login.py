@@ -1,4 +1,6 @@
 import time
+from contextlib import closing
+from http.client import HTTPConnection, IncompleteRead
 from pathlib import Path
 
 import pytest
@@ -31,6 +33,33 @@ def test_a_session_works_on_every_node_and_ends_with_its_password_or_user(visit)
     page.goto("/topics")
     thalweg("user delete dora")
     expect(page.get_by_role("heading", level=1)).to_have_text("Log in")
+
+
+def test_a_download_and_a_late_form_end_with_their_user(visit):
+    fill("outlasted", 1, [{"value": b"x" * 100_000}] * 400)
+    thalweg("acl grant erik --topic outlasted --operation all")
+    thalweg("user create erik", given="a-password")
+    page = visit("erik", "a-password")
+    page.goto("/topics")
+    form = f"token={token(page)}".encode()
+    cookies = {"Cookie": "; ".join(f"{it['name']}={it['value']}" for it in page.context.cookies())}
+    address = console(1).removeprefix("http://")
+
+    with closing(HTTPConnection(address)) as reader, closing(HTTPConnection(address)) as writer:
+        reader.request("GET", "/topics/outlasted/download", headers=cookies)
+        download = reader.getresponse()
+        assert download.status == 200 and download.read(1000)
+        announced = {"Content-Length": str(len(form)), "Origin": console(1)}
+        writer.request("POST", "/topics/outlasted/delete", headers=cookies | announced)
+        # Headers that arrived after the deletion would be refused in any case.
+        time.sleep(1)
+        thalweg("user delete erik")
+        eventually(lambda: assert_logged_out(page))
+
+        writer.send(form)
+        assert writer.getresponse().status == 401
+        with pytest.raises(IncompleteRead):
+            download.read()
 
 
 def assert_logged_out(page):

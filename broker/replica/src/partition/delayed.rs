@@ -20,6 +20,14 @@ pub(super) fn reused_sequences() -> ProduceRejection {
     ProduceRejection::new(ErrorCode::UnknownProducerId, why)
 }
 
+/// The connection of a producer's request to a coordinator.
+#[derive(Clone, Copy)]
+pub struct ProducerConnection {
+    pub opened: Instant,
+    /// Whether its client repeats the request if the connection is closed.
+    pub retries: bool,
+}
+
 /// Producers without an open transaction are forgotten once a partition knows this many.
 const COMMITTERS_KEPT: usize = 4096;
 
@@ -59,19 +67,20 @@ impl Partition {
         &mut self,
         producer: ProducerId,
         epoch: ProducerEpoch,
-        connected_at: Instant,
+        connection: ProducerConnection,
     ) -> Result<(), ErrorCode> {
-        self.check_unreplaced_since(connected_at)?;
+        self.check_one_leadership(connection)?;
         self.committers.prune(self.log.borrow().producers());
-        if self.committers.admit((producer, epoch), connected_at) { Ok(()) } else { Err(SUPERSEDED) }
+        if self.committers.admit((producer, epoch), connection.opened) { Ok(()) } else { Err(SUPERSEDED) }
     }
 
-    /// A coordinator that leads again cannot know which connections a producer has used at the one in between.
+    /// A coordinator that leads again does not know which connections a producer has used before its election.
     ///
     /// # Errors
-    /// [`SUPERSEDED`], if the connection is from an earlier leadership of this replica.
-    pub fn check_unreplaced_since(&self, connected_at: Instant) -> Result<(), ErrorCode> {
-        if Some(connected_at) < self.replaced_at { Err(SUPERSEDED) } else { Ok(()) }
+    /// [`SUPERSEDED`], if the request may have been meant for an earlier leadership of this replica.
+    pub fn check_one_leadership(&self, connection: ProducerConnection) -> Result<(), ErrorCode> {
+        let is_older = self.has_led_before && Some(connection.opened) < self.elected_at;
+        if is_older && connection.retries { Err(SUPERSEDED) } else { Ok(()) }
     }
 
     /// Refuses a batch that may be delayed, or whose sequences a delayed one has taken. `check` is that of its sequences.

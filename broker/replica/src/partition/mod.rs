@@ -40,7 +40,7 @@ use std::sync::Arc;
 pub use append::{ACKS_ALL, ACKS_LEADER};
 pub use append::{Admitted, AppendError, Appended, Checked, Produced, Sent};
 pub(crate) use configs::TopicConfigs;
-pub use delayed::SUPERSEDED;
+pub use delayed::{ProducerConnection, SUPERSEDED};
 pub use followers::Moment;
 pub(crate) use forks::Doubt;
 use futures::channel::oneshot;
@@ -110,8 +110,8 @@ pub struct Partition {
     /// Unknown producers that must resend their first batch.
     turned_away: turned_away::TurnedAway,
     elected_at: Option<std::time::Instant>,
-    /// When this replica last learnt that another had taken over from it.
-    replaced_at: Option<std::time::Instant>,
+    /// Whether `elected_at` is not this replica's first election.
+    has_led_before: bool,
     committers: delayed::Committers,
     mirror: Option<Arc<Mirror>>,
     fence: Option<Arc<Fence>>,
@@ -183,7 +183,7 @@ impl Partition {
             verifications: verification::Verifications::default(),
             turned_away: turned_away::TurnedAway::default(),
             elected_at: None,
-            replaced_at: None,
+            has_led_before: false,
             committers: delayed::Committers::default(),
             mirror: None,
             fence: None,

@@ -101,12 +101,14 @@ pub struct Client {
 pub struct Software {
     pub name: String,
     pub version: String,
+    /// The client's ApiVersions is from before that KIP.
+    pub predates_names: bool,
 }
 
 impl Default for Software {
     /// Kafka uses the same placeholder.
     fn default() -> Self {
-        Self { name: "unknown".to_owned(), version: "unknown".to_owned() }
+        Self { name: "unknown".to_owned(), version: "unknown".to_owned(), predates_names: false }
     }
 }
 
@@ -279,6 +281,10 @@ impl Client {
     /// Records the library name and version that the client reported.
     pub fn introduce(&self, software: Software) {
         self.software.replace(software);
+    }
+
+    pub fn predates_software_names(&self) -> bool {
+        self.software.borrow().predates_names
     }
 
     pub fn software(&self) -> Software {

@@ -1,7 +1,5 @@
 //! Routes a call to its transactional id's shard on this node.
 
-use std::time::Instant;
-
 use thalweg_coordinator::transaction::{
     Effect, Producer, Response, STATE_TOPIC, TopicPartition, TransactionShard, TransactionVersion,
 };
@@ -10,7 +8,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::yield_if_due;
-use thalweg_replica::partition::SUPERSEDED;
+use thalweg_replica::partition::{ProducerConnection, SUPERSEDED};
 
 use crate::coordination::locate;
 use crate::cores::Core;
@@ -42,7 +40,7 @@ where
     on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
 }
 
-/// Like [`ask`], for a producer's request. `connected_at` is the opening of its connection, if it keeps its epoch.
+/// Like [`ask`], for a producer's request. `connection` is set if it keeps its epoch.
 ///
 /// Fails with [`SUPERSEDED`] if the producer may have given that connection up. The check and `handle` are one step,
 /// because the next transaction could begin between two.
@@ -50,19 +48,19 @@ pub async fn ask_if_admitted<K, F>(
     core: &Core,
     id: &str,
     producer: Producer,
-    connected_at: Option<Instant>,
+    connection: Option<ProducerConnection>,
     handle: F,
 ) -> Result<K::Body, ErrorCode>
 where
     K: ReplyKind<Response = Response>,
     F: FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect> + Send + 'static,
 {
-    let Some(connected_at) = connected_at else { return ask(core, id, handle).await };
+    let Some(connection) = connection else { return ask(core, id, handle).await };
     let of = id.to_owned();
     let admit_and_ask = move |core: Core, shard: GroupId| async move {
         let hosted = core.loaded_shard::<TransactionShard>(shard).await?;
-        core.with_partition(shard, |partition| partition.check_unreplaced_since(connected_at)).unwrap_or(Ok(()))?;
-        let is_newest = hosted.shard.borrow_mut().admit_connection(&of, producer, connected_at)?;
+        core.with_partition(shard, |partition| partition.check_one_leadership(connection)).unwrap_or(Ok(()))?;
+        let is_newest = hosted.shard.borrow_mut().admit_connection(&of, producer, connection.opened)?;
         if !is_newest {
             return Err(SUPERSEDED);
         }
@@ -93,20 +91,20 @@ where
 }
 
 /// Adds partitions to the transaction. After an error some may be in it, and only get a needless marker.
-/// Each step checks `connected_at`, as in [`ask_if_admitted`].
+/// Each step checks `connection`, as in [`ask_if_admitted`].
 pub async fn add_partitions(
     core: &Core,
     id: &str,
     producer: Producer,
     partitions: Vec<TopicPartition>,
     version: TransactionVersion,
-    connected_at: Option<Instant>,
+    connection: Option<ProducerConnection>,
 ) -> ErrorCode {
     let mut partitions = partitions.into_iter();
     loop {
         let of = id.to_owned();
         let some: Vec<_> = partitions.by_ref().take(PARTITIONS_PER_STEP_MAX).collect();
-        let asked = ask_if_admitted(core, id, producer, connected_at, move |shard, token, now| {
+        let asked = ask_if_admitted(core, id, producer, connection, move |shard, token, now| {
             shard.add_partitions(&of, producer, &some, version, token, now)
         });
         let (Ok(code) | Err(code)) = asked.await;

@@ -116,8 +116,10 @@ fn only_a_coordinator_that_returns_closes_the_connections_from_before_an_electio
     let old = at_coordinator(&cluster, TRANSACTION, 0, adds);
     let mut earlier = [1, 2, 3].map(|node| Client::connect(cluster.get(node).bootstrap()));
     for client in &mut earlier {
-        client.ask(0, &ApiVersionsRequest::default());
+        client.ask(0, &FindCoordinatorRequest::default().with_key(KEY));
     }
+    let mut of_kafkajs = Client::connect(cluster.get(old).bootstrap());
+    of_kafkajs.ask(2, &ApiVersionsRequest::default());
 
     // No request that was meant for the old coordinator is on a connection to its successor.
     cluster.get(old).pause();
@@ -142,7 +144,7 @@ fn only_a_coordinator_that_returns_closes_the_connections_from_before_an_electio
         assert!(!delayed.try_ask(3, &abort).is_ok_and(|answer| answer.error_code == 0));
     }
     assert!(matches!(delayed.reply(PATIENCE), Reply::Closed));
-    at_coordinator(&cluster, TRANSACTION, 0, |client| client.ask(3, &commit).error_code == 0);
+    until(|| (of_kafkajs.ask(1, &commit).error_code == 0).then_some(()));
 }
 
 /// The coordinator cannot tell whether it has a successor.

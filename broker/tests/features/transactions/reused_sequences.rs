@@ -277,6 +277,10 @@ fn add_group(producer: &mut Transactor) {
 
 /// Returns whether the offset is stored in the transaction.
 fn commit_offset(producer: &Transactor, connection: &mut Client, offset: i64) -> bool {
+    commit_offset_with(TXN_OFFSET_COMMIT, producer, connection, offset)
+}
+
+fn commit_offset_with(version: i16, producer: &Transactor, connection: &mut Client, offset: i64) -> bool {
     let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(offset);
     let topic =
         TxnOffsetCommitRequestTopic::default().with_name(TopicName(text(TOPIC))).with_partitions(vec![partition]);
@@ -286,7 +290,7 @@ fn commit_offset(producer: &Transactor, connection: &mut Client, offset: i64) ->
         .with_producer_id(producer.producer_id.0.into())
         .with_producer_epoch(producer.epoch.0)
         .with_topics(vec![topic]);
-    let response = connection.try_ask(TXN_OFFSET_COMMIT, &request);
+    let response = connection.try_ask(version, &request);
     response.is_ok_and(|response| response.topics[0].partitions[0].error_code == 0)
 }
 
@@ -325,12 +329,14 @@ fn a_delayed_offset_of_a_committed_transaction_does_not_replace_that_of_the_next
 
 #[test]
 fn a_delayed_offset_does_not_replace_a_later_one_of_its_transaction() {
-    let (broker, mut producer) = start("CreateTime");
-    let [mut old, mut new] = [connect(&broker), connect(&broker)];
-    add_group(&mut producer);
-    assert!(commit_offset(&producer, &mut new, 20));
-    assert!(!commit_offset(&producer, &mut old, 10));
-    assert_closes(&mut old);
+    for version in [TXN_OFFSET_COMMIT, 5] {
+        let (broker, mut producer) = start("CreateTime");
+        let [mut old, mut new] = [connect(&broker), connect(&broker)];
+        add_group(&mut producer);
+        assert!(commit_offset_with(version, &producer, &mut new, 20));
+        assert!(!commit_offset_with(version, &producer, &mut old, 10));
+        assert_closes(&mut old);
+    }
 }
 
 #[test]

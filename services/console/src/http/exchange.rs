@@ -14,7 +14,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::cookies::Cookie;
 use super::{Reply, assets, guards};
 use crate::limits::{BODY_BYTES_MAX, FORM_BYTES_MAX};
-use crate::login::Identity;
+use crate::login::{Identity, Pass};
 use crate::params::Params;
 use crate::problem::{Problem, Result};
 use crate::routes::{self, Class, Route};
@@ -47,6 +47,7 @@ pub(super) async fn answer(console: &Rc<Console>, head: Parts, body: &mut Incomi
         console: Rc::clone(console),
         rights: console.broker.rights(&caller),
         token: identity.token(&secret),
+        pass: Pass::of(console, &identity, &head.headers, renewed.as_ref()),
         path: path.trim_end_matches('/').to_owned(),
         names: names.unwrap_or_default(),
         query: Params::parse(head.uri.query().unwrap_or_default().as_bytes()),
@@ -98,6 +99,8 @@ async fn admit(mut visit: Visit, route: Option<&'static Route>, body: &mut Incom
     if !visit.is_post {
         return handle(&visit, route).await;
     }
+    // A body can take a minute.
+    visit.rights = visit.console.broker.rights(&visit.caller);
     // A change outlasts the browser's connection.
     let change = tokio::task::spawn_local(async move { (handle(&visit, route).await, drop(memory)).0 });
     change.await.expect("a panic ends the process, and the runtime never stops")
@@ -155,7 +158,13 @@ async fn handle(visit: &Visit, route: &Route) -> Reply {
         // Logins have a queue of their own, so that strangers cannot hold up pages.
         Class::Login => None,
     };
-    (route.handler)(visit).await.unwrap_or_else(|problem| Page::problem(visit, &problem))
+    let answer = async {
+        if route.class != Class::Login {
+            visit.pass.check()?;
+        }
+        (route.handler)(visit).await
+    };
+    answer.await.unwrap_or_else(|problem| Page::problem(visit, &problem))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ mod renewal;
 mod session;
 
 use std::cell::RefCell;
+use std::rc::Rc;
 
 use askama::Template;
 use base64::Engine as _;
@@ -56,6 +57,35 @@ pub(crate) enum Identity {
     Stranger {
         was: Option<Method>,
     },
+}
+
+/// A request's claim to its session. A slow body or a long download can outlast that.
+#[derive(Clone)]
+pub(crate) struct Pass {
+    console: Rc<Console>,
+    /// `None` for a visitor without a session.
+    cookie: Option<String>,
+}
+
+impl Pass {
+    pub(crate) fn of(
+        console: &Rc<Console>,
+        identity: &Identity,
+        headers: &HeaderMap,
+        renewed: Option<&Cookies>,
+    ) -> Self {
+        let cookie = match (identity, renewed) {
+            (Identity::Session(_), Some(renewed)) => Some(renewed.session.clone()),
+            (Identity::Session(_), None) => Cookie::Session.get(console, headers),
+            _ => None,
+        };
+        Self { console: Rc::clone(console), cookie }
+    }
+
+    pub(crate) fn check(&self) -> Result<()> {
+        let has_ended = self.cookie.as_ref().is_some_and(|cookie| Session::open(&self.console, cookie).is_err());
+        if has_ended { Err(Problem::new(StatusCode::UNAUTHORIZED, "The session has ended.")) } else { Ok(()) }
+    }
 }
 
 impl Logins {

@@ -26,6 +26,7 @@ use super::sift::{FETCH_VERSION, Keep, Read, Sift, Sifted, Span, View};
 use crate::Console;
 use crate::clients::Purpose;
 use crate::limits::{FETCH_BYTES, FETCH_PLACE_BYTES, FETCH_PLACES};
+use crate::login::Pass;
 use crate::problem::Result;
 use crate::visit::{On, Visit};
 
@@ -38,6 +39,7 @@ pub(super) struct Source {
     pub(super) topic: Topic,
     pub(super) extents: Vec<Extent>,
     caller: Caller,
+    pub(super) pass: Pass,
     look: Look,
     search: Option<Search>,
     catalog: RefCell<Catalog>,
@@ -104,6 +106,7 @@ impl Source {
         Ok(Self {
             extents: extents.collect(),
             caller: visit.caller.clone(),
+            pass: visit.pass.clone(),
             search: query.search.clone(),
             catalog: RefCell::default(),
             console,

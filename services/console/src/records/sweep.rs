@@ -43,6 +43,7 @@ impl<V: View> Sweep<V> {
 
     /// The matches of one fetch, which may be none. `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<V::Item>>> {
+        self.source.pass.check()?;
         let Some((lane, unread)) = self.unread.iter_mut().enumerate().find(|(_, unread)| !unread.is_empty()) else {
             return Ok(None);
         };

@@ -118,6 +118,7 @@ impl Proxy {
                 // A change can wait long for the controller, and must not hold up the reads.
                 let turns = if call.head.method == Method::GET { &self.cluster_reads } else { &self.cluster_changes };
                 let _turn = turns.acquire().await;
+                call.check_login().await?;
                 (route.handler)(&call).await?.counted(call.wire()).await
             }
             _ => Ok((route.handler)(&call).await?.within(call.wire()).await),

@@ -45,7 +45,10 @@ pub(crate) fn start(
                 context.client.introduce(Software {
                     name: short(&request.client_software_name),
                     version: short(&request.client_software_version),
+                    predates_names: false,
                 });
+            } else if context.version < 3 {
+                context.client.introduce(Software { predates_names: true, ..context.client.software() });
             }
             if code == ErrorCode::None
                 && let Some(session) = context.client.sasl()

@@ -220,8 +220,8 @@ async fn gather(
 ) -> (Vec<(TopicIndex, Got)>, Option<Held>) {
     loop {
         // A right can be withdrawn during a wait.
-        let (by_owner, mut refused) = plan(context, member, wanted).await;
-        let (mut found, held) = acquire_admitted(context, member, &by_owner, all, deadline).await;
+        let (mut by_owner, mut refused) = plan(context, member, wanted).await;
+        let (mut found, held) = acquire_admitted(context, member, wanted, &mut by_owner, all, deadline).await;
         let settled = !refused.is_empty() || found.iter().any(Got::is_news);
         // Waiting is useless if the response cannot hold any records.
         let none_asked = by_owner.is_empty() || all.is_used_up();
@@ -240,7 +240,8 @@ async fn gather(
 async fn acquire_admitted(
     context: &Context,
     member: &Member,
-    by_owner: &ByOwner,
+    wanted: &[TopicIndex],
+    by_owner: &mut ByOwner,
     all: Left,
     deadline: Instant,
 ) -> (Vec<Got>, Option<Held>) {
@@ -259,6 +260,7 @@ async fn acquire_admitted(
         if held.is_none() {
             return (found, None);
         }
+        (*by_owner, _) = plan(context, member, wanted).await;
     }
 }
 

@@ -1,17 +1,20 @@
 //! Keeps a delayed request of an earlier transaction from the coordinator, for a producer that keeps its epoch
 //! (docs/adr/0074-delayed-batches.md).
 
-use std::time::Instant;
-
 use thalweg_coordinator::transaction::TransactionVersion;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_replica::partition::SUPERSEDED;
+use thalweg_replica::partition::{ProducerConnection, SUPERSEDED};
 
 use crate::request::Context;
 
-/// The opening of the request's connection, if the coordinator must check it. With transactions V2 the epoch suffices.
-pub(super) fn connected_at(context: &Context, version: TransactionVersion) -> Option<Instant> {
-    (version != TransactionVersion::V2).then_some(context.client.opened)
+/// kafkajs repeats no request to a coordinator, and is known only by the age of its ApiVersions.
+pub(super) fn connection(context: &Context) -> ProducerConnection {
+    ProducerConnection { opened: context.client.opened, retries: !context.client.predates_software_names() }
+}
+
+/// The request's connection, if the transaction coordinator must check it. With transactions V2 the epoch suffices.
+pub(super) fn checked_connection(context: &Context, version: TransactionVersion) -> Option<ProducerConnection> {
+    (version != TransactionVersion::V2).then(|| connection(context))
 }
 
 /// Closes the connection if the coordinator has refused it. Returns the code for the client.

@@ -119,8 +119,8 @@ async fn ask(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> 
     }
     let version = if context.version < 4 { TransactionVersion::V0 } else { TransactionVersion::V2 };
     let count = wanted.len();
-    let connected_at = super::delayed::connected_at(context, version);
-    let code = transaction_routes::add_partitions(&context.core, id, producer, wanted, version, connected_at).await;
+    let connection = super::delayed::checked_connection(context, version);
+    let code = transaction_routes::add_partitions(&context.core, id, producer, wanted, version, connection).await;
     let code = super::delayed::close_if_superseded(context, code);
     vec![transactions::fenced_as_known(code, context.version >= 2); count]
 }

@@ -43,7 +43,7 @@ async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> ErrorCode {
     let partition = TopicPartition { topic: StrBytes::from_static_str(OFFSETS_TOPIC), index };
     let id = request.transactional_id.0.as_str();
     let version = TransactionVersion::V0;
-    let connected_at = super::delayed::connected_at(context, version);
-    let added = transaction_routes::add_partitions(&context.core, id, producer, vec![partition], version, connected_at);
+    let connection = super::delayed::checked_connection(context, version);
+    let added = transaction_routes::add_partitions(&context.core, id, producer, vec![partition], version, connection);
     super::delayed::close_if_superseded(context, added.await)
 }

@@ -42,9 +42,9 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
     let producer = Producer { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
     let (id, commit) = (request.transactional_id.0.as_str(), request.committed);
     let of = id.to_owned();
-    let connected_at = super::delayed::connected_at(context, version);
+    let connection = super::delayed::checked_connection(context, version);
     let asked =
-        transaction_routes::ask_if_admitted(&context.core, id, producer, connected_at, move |shard, token, now| {
+        transaction_routes::ask_if_admitted(&context.core, id, producer, connection, move |shard, token, now| {
             shard.end(&of, producer, commit, version, token, now)
         });
     let may_have_moved = !commit && version == TransactionVersion::V2 && context.core.image().has_had_links();

@@ -120,11 +120,10 @@ async fn store(context: &Context, request: TxnOffsetCommitRequest) -> Result<Txn
     let guard = vouch(context, &request).await?;
     let group = request.group_id.0.clone();
     let (producer, epoch) = (ProducerId(request.producer_id.0), ProducerEpoch(request.producer_epoch));
-    let connected_at = (context.version < ADDS_GROUP_FROM).then_some(context.client.opened);
+    // Also with an epoch for each transaction, a delayed offset could replace a later one of the same.
+    let connection = super::delayed::connection(context);
     let admit = move |core: &Core, shard: GroupId| {
-        let Some(connected_at) = connected_at else { return Ok(()) };
-        core.with_partition(shard, |partition| partition.admit_committer(producer, epoch, connected_at))
-            .unwrap_or(Ok(()))
+        core.with_partition(shard, |partition| partition.admit_committer(producer, epoch, connection)).unwrap_or(Ok(()))
     };
     let asked = groups::tell_if(context, &group, admit, move |shard, caller, now| {
         shard.commit_in_transaction(&request, guard, caller, now)
