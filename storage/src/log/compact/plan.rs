@@ -158,7 +158,12 @@ impl PartitionLog {
 
     fn is_overdue<'a>(&self, mut dirty: impl Iterator<Item = &'a Segment>, now: Moment) -> bool {
         let until = now.date.0.saturating_sub(self.config.max_compaction_lag_ms);
-        dirty.any(|segment| segment.content.first_timestamp.0 > 0 && segment.content.first_timestamp.0 < until)
+        dirty.any(|Segment { content, created, .. }| {
+            // The first batch may have no timestamp, or one in the future. Only cleaned segments are merged, so a
+            // rewrite keeps a dirty segment's date.
+            let is_old = content.size_bytes > 0 && created.0 < until;
+            is_old || (1..until).contains(&content.first_timestamp.0)
+        })
     }
 }
 

@@ -7,6 +7,10 @@ use crate::time::Moment;
 /// A log of one-record batches with these keys, each in its own segment, one second apart. The key
 /// `gone` gets a tombstone.
 fn filled(running: &mut Running, keys: &[&str]) -> LogRef {
+    filled_with_dates(running, keys, |at| TimestampMs(NOW.0 + at * 1000))
+}
+
+fn filled_with_dates(running: &mut Running, keys: &[&str], date_of: impl Fn(i64) -> TimestampMs) -> LogRef {
     let log = running.store.log(GroupId(1)).unwrap_or_else(|| running.create(1));
     let config = LogConfig { segment_bytes: 80, ..compacted() };
     log.borrow_mut().set_config(config);
@@ -14,7 +18,7 @@ fn filled(running: &mut Running, keys: &[&str]) -> LogRef {
         let base = log.borrow().next_offset();
         let mut builder = BatchBuilder::new().with_base_offset(base).with_leader_epoch(LeaderEpoch(0));
         let value = (*key != "gone").then_some(b"v".as_slice());
-        builder.push(TimestampMs(NOW.0 + at as i64 * 1000), Some(key.as_bytes()), value, &[]).unwrap();
+        builder.push(date_of(at as i64), Some(key.as_bytes()), value, &[]).unwrap();
         let data = builder.build().unwrap().freeze();
         let index = log.borrow().last_index().next();
         running.store.persist_entry(GroupId(1), LogEntry { index, term: Term(1), kind: EntryKind::Batch, data });
@@ -58,9 +62,8 @@ fn an_overdue_newest_segment_is_compacted_without_a_later_write() {
     let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
     let config = || LogConfig { compacts_newest: true, max_compaction_lag_ms: 5000, ..compacted() };
 
-    // The newest record was written after 4 s.
     log.borrow_mut().set_config(config());
-    compact_at(&mut running, 9000);
+    compact_at(&mut running, 5000);
     assert_eq!(offsets(&mut running, &log), [1, 3, 4]);
 
     log.borrow_mut().set_config(LogConfig { compact_before: 4, ..config() });
@@ -76,6 +79,24 @@ fn an_overdue_newest_segment_is_compacted_without_a_later_write() {
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["c"]);
     assert_eq!(offsets(&mut running, &log), [3, 4, 5], "the log continues at its end");
+}
+
+#[test]
+fn a_segment_without_a_past_timestamp_is_overdue_by_its_creation_also_after_a_restart() {
+    for date in [TimestampMs::NONE, TimestampMs(NOW.0 + 3_000_000)] {
+        let sim = SimDisk::new(1);
+        let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
+        filled_with_dates(&mut running, &["a", "a"], |_| date);
+        running.close();
+
+        let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
+        let log = running.store.log(GroupId(1)).unwrap();
+        log.borrow_mut().set_config(LogConfig { compacts_newest: true, max_compaction_lag_ms: 5000, ..compacted() });
+        compact_at(&mut running, 5000);
+        assert_eq!(offsets(&mut running, &log), [0, 1], "{date:?}");
+        compact_at(&mut running, 9000);
+        assert_eq!(offsets(&mut running, &log), [1], "{date:?}");
+    }
 }
 
 #[test]
