@@ -248,3 +248,41 @@ fn a_compacted_mirror_that_has_missed_a_tombstone_is_copied_again() {
     node.restart();
     becomes(Some("kept".to_owned()), || west.read("table", 0).first().cloned());
 }
+
+/// Rehearses a failover of `table`, in which compaction removes the source's record of one key.
+fn rehearse_with_compaction(east: &Site, west: &Site) {
+    east.run("topic create table -c cleanup.policy=compact -c max.compaction.lag.ms=200");
+    east.write("table", &["ann", "bob"].map(String::from));
+    west.mirror(east);
+    west.await_cut();
+    becomes(2, || west.read("table", 0).len());
+
+    west.run("link failover east --rehearsal");
+    west.write("table", &["ann".to_owned()]);
+    becomes(["bob", "ann"].map(String::from).to_vec(), || west.read("table", 0));
+}
+
+#[test]
+fn a_table_that_follows_again_fails_over_only_after_its_new_copy() {
+    let ((mut node, east), (_west, west)) = (one(), one_with(options().settings(&["log.cleaner.backoff.ms=100"])));
+    rehearse_with_compaction(&east, &west);
+    let large: Vec<String> = (0..60).map(|number| format!("{number}{}", "x".repeat(50_000))).collect();
+    let producer = east.producer(&[]);
+    large.iter().for_each(|value| _ = send(&producer, "table", 0, value).unwrap());
+    west.run("link alter east --bandwidth 200KB");
+
+    let plan = west.run("link follow east --force");
+    assert!(plan.contains("may be emptied and copied again"), "{plan}");
+    becomes(Some("ann".to_owned()), || west.read("table", 0).first().cloned());
+    node.kill9();
+    west.refuses("link failover east --force", "emptied for a new copy");
+}
+
+#[test]
+fn a_topic_that_was_compacted_under_an_earlier_policy_gets_its_keys_back() {
+    let ((_east, east), (_west, west)) = (one(), one_with(options().settings(&["log.cleaner.backoff.ms=100"])));
+    rehearse_with_compaction(&east, &west);
+    west.run("topic alter table --set cleanup.policy=delete");
+    west.run("link follow east --force");
+    becomes(["ann", "bob"].map(String::from).to_vec(), || west.read("table", 0));
+}

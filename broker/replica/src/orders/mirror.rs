@@ -52,6 +52,8 @@ pub struct Position {
     pub end: End,
     /// The batch before the end. Only [`Order::Follow`] reads it.
     pub last: Option<BatchHeader>,
-    /// `None` unless the topic is compacted. Records before this offset may have replaced earlier ones.
-    pub compacted_end: Option<i64>,
+    /// The topic's present policy includes compaction.
+    pub is_compacted: bool,
+    /// Records before this offset may have replaced earlier ones, also under an earlier policy.
+    pub compacted_end: i64,
 }

@@ -93,7 +93,8 @@ impl<H: ReplicaHost> Leading<'_, H> {
             log_start: log.log_start_offset().0,
             end: End { offset: end.0, stable: log.last_stable_offset().min(end).0 },
             last: None,
-            compacted_end: partition.config.cleanup_policy.compact.then(|| log.compactable_up_to().0),
+            is_compacted: partition.config.cleanup_policy.compact,
+            compacted_end: log.compactable_up_to().0,
         }
     }
 

@@ -235,7 +235,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     let link = &copier.run.link;
     let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
     let is_first = replica.status.borrow().confirmed_epoch.is_none();
-    let is_compacted = position.compacted_end.is_some();
+    let is_compacted = position.is_compacted;
     if is_compacted {
         replica.backlog.set(Some(backlog_of(site, replica, &position, route)));
     }

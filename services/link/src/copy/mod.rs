@@ -188,7 +188,8 @@ impl<S: Site> Copier<S> {
         match mirror.stage {
             Stage::Returning | Stage::Cutting => {
                 let starts_over = known.starts_over && mirror.stage == Stage::Returning;
-                return Job::Trim(mirror.stage, trim::Goal { end: known.end, starts_over }, mirror.began);
+                let goal = trim::Goal { end: known.end, starts_over, source_end: known.may_skip_to };
+                return Job::Trim(mirror.stage, goal, mirror.began);
             }
             Stage::Sealed | Stage::Abandoned | Stage::Promoted => return Job::Rest(mirror.stage),
             Stage::Following | Stage::Draining if known.stop.is_some() => return Job::Wait(None),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use thalweg_messages::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage, set_aside};
-use thalweg_model::metadata::Command;
+use thalweg_model::metadata::{ClusterLevel, Command, LinkChange};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::TOPIC_NAME_LENGTH_MAX;
 use thalweg_protocol::records::{BatchBuilder, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
@@ -25,11 +25,13 @@ pub(super) struct Goal {
     pub(super) end: End,
     /// The records before the end are removed too, because they are copied again.
     pub(super) starts_over: bool,
+    /// The source's end when the return was planned, which a new copy must reach.
+    pub(super) source_end: i64,
 }
 
 /// Returns once nothing is left to remove. A rewind ends the leader's epoch, so the next leader gets that far.
 pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal: Goal) -> Result<()> {
-    let Goal { end, starts_over } = goal;
+    let Goal { end, starts_over, source_end } = goal;
     let position = replica.look(site, Order::Rest(stage)).await?;
     let is_returning = stage == Stage::Returning;
     // A failover aborts the open transactions, whose records go aside too.
@@ -37,10 +39,14 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     if position.end.offset <= if starts_over { 0 } else { end.offset } && !aborts {
         return Ok(());
     }
-    let compacted_end = match position.compacted_end.filter(|_| is_returning) {
-        Some(own) => Some(own.max(compacted_end(site, replica, position.end.offset).await?)),
-        None => None,
-    };
+    // Any replica may have compacted under an earlier policy. A node below level 7 reports its sealed segments even if
+    // it never has, so such a cluster goes by the leader's log.
+    let has_safeguards = site.image().level >= ClusterLevel::SAFEGUARDS;
+    let may_be_compacted = is_returning && (has_safeguards || position.is_compacted || position.compacted_end > 0);
+    let mut replaced_end = 0;
+    if may_be_compacted {
+        replaced_end = position.compacted_end.max(compacted_end(site, replica, position.end.offset).await?);
+    }
     let offsets = (end.stable.min(position.end.stable).max(position.log_start), position.end.offset);
     let mut scan = Scan::new(KafkaOffset(end.offset), !is_returning);
     let mut reader = Reader::new(offsets);
@@ -61,11 +67,16 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     };
     set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await?;
 
-    let mut rewind = Rewind { offset, may_be_compacted: compacted_end.is_some(), open: open.into_iter().collect() };
-    let is_replaced = compacted_end > Some(rewind.stable_offset().0);
+    let mut rewind = Rewind { offset, may_be_compacted, open: open.into_iter().collect() };
+    let is_replaced = replaced_end > rewind.stable_offset().0;
     if is_returning && (starts_over || is_replaced || position.log_start > offset.0) {
         // The shared records may be incomplete, so all are copied again.
         rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
+        // A failover must know that the new copy is unfinished. Below level 7 the metadata cannot hold that.
+        if has_safeguards && source_end > 0 {
+            let recopy = LinkChange::Recopy { id: replica.topic_id, partition: replica.index, end: source_end };
+            site.submit(vec![recopy.into()]).await?;
+        }
     }
     assert!(rewind.offset.0 < position.end.offset, "a rewind to {} removes nothing", rewind.offset);
     assert!(is_returning || rewind.offset.0 >= end.offset, "a failover removes records of its cut");

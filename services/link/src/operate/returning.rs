@@ -81,6 +81,7 @@ pub(super) async fn prepare<S: Site>(
                 (Ok(mut found), Some((topic, _))) => {
                     note_readers(&topic.name, &mut found, readers.as_ref());
                     returns.notes.extend(parting::notes(&candidate.local.name, &found, link.spec.follows.log_start));
+                    returns.notes.extend(note_on_table(site, candidate.local, &found));
                     let deleted: Vec<_> = found.iter().map(Parting::deleted_at_source).collect();
                     returns.losses.extend(retention::of_follower(site, source, link, candidate.local, &deleted).await);
                     returns.mirrors.push(mirror_of(&candidate, topic, &found));
@@ -93,6 +94,18 @@ pub(super) async fn prepare<S: Site>(
         }
     }
     Ok(returns)
+}
+
+/// Only the rewind learns how far the replicas have compacted.
+fn note_on_table(site: &impl Site, topic: &Topic, partings: &[Parting]) -> Option<String> {
+    let is_compacted = site.settings().topic_config(&topic.configs).cleanup_policy.compact;
+    let is_rewound = partings.iter().any(|parting| parting.fork.offset < parting.own.end);
+    (is_compacted && is_rewound).then(|| {
+        format!(
+            "`{}` is compacted, so it may be emptied and copied again; it lacks keys until that copy has finished.",
+            topic.name
+        )
+    })
 }
 
 fn note_readers(topic: &str, partings: &mut [Parting], readers: Option<&positions::Read>) {

@@ -115,7 +115,12 @@ impl PartitionLog {
 
     /// The most that [`Self::compacted_up_to`] can become before the next seal: through a pass in progress, or a
     /// restart. Without a flush, a mirror that may be rewound seals nothing beyond its `compact_before`.
+    /// An earlier rewrite counts under any present policy.
     pub fn compactable_up_to(&self) -> KafkaOffset {
+        let is_untouched = self.compaction.reach == KafkaOffset::ZERO && self.rewritten_up_to().is_none();
+        if is_untouched && !self.config.compact_enabled {
+            return KafkaOffset::ZERO;
+        }
         let sealed = self.segments.iter().rev().find(|segment| segment.active.is_none());
         sealed.map_or(KafkaOffset::ZERO, |segment| segment.content.next_offset).max(self.compacted_up_to())
     }
