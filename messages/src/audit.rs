@@ -24,6 +24,7 @@ pub const CATEGORIES: &[&str] = &[
     "quota",
     "group",
     "partition",
+    "quarantine",
     "transaction",
     "cluster",
     "node",
@@ -45,10 +46,11 @@ pub const ACTIONS: &[&str] = &[
     "partition.reassign", "partition.move", "partition.elect", "partition.recover", "partition.release",
     "quarantine.read", "quarantine.offer", "quarantine.delete",
     "transaction.abort", "transaction.commit",
-    "cluster.set_feature", "cluster.rebalance", "cluster.recover_metadata",
+    "cluster.set_feature", "cluster.rebalance", "cluster.recover_metadata", "cluster.release_spared",
     "node.start", "node.stop", "node.join", "node.set_state", "node.unregister", "node.add_voter", "node.remove_voter",
+    "node.set_log_level", "node.collect",
     "link.create", "link.alter", "link.delete", "link.promote", "link.cancel", "link.failover", "link.failback",
-    "link.resume", "link.hand-back", "link.fence", "link.unfence", "link.drill",
+    "link.follow", "link.resume", "link.hand-back", "link.fence", "link.unfence", "link.drill",
     "backup.create", "backup.delete", "backup.forget_cluster", "backup.reset_store", "cluster.restore", "topic.restore",
     "backup.claim_folder", "backup.expire_unnamed", "backup.cancel_job",
     "schema.register", "schema.delete", "schema.set_config", "schema.delete_config", "schema.set_mode",
@@ -185,4 +187,13 @@ pub struct Page {
     pub lost: u64,
     /// The reason that the node cannot write its newest events.
     pub write_error: Option<String>,
+}
+
+/// An event without a category would pass no filter.
+#[test]
+fn every_action_has_a_category() {
+    for action in ACTIONS.iter().filter(|action| **action != LOST) {
+        let event = Event { action: (*action).to_owned(), ..Event::default() };
+        assert!(CATEGORIES.contains(&event.category()), "{action}");
+    }
 }
