@@ -27,6 +27,8 @@ pub enum QuarantineReply {
     Segments(Vec<i64>),
     /// In Base64. Empty at the segment's end.
     Piece(String),
+    /// The path to which the entry has moved.
+    Offered(String),
     Done,
 }
 

@@ -70,7 +70,8 @@ impl Entry {
         Ok(size_bytes)
     }
 
-    pub(crate) fn log_dir(&self) -> &Path {
+    /// The data directory that has the entry.
+    pub fn log_dir(&self) -> &Path {
         self.dir.ancestors().nth(3).unwrap_or(&self.dir)
     }
 

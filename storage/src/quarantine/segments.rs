@@ -32,7 +32,7 @@ pub struct Span {
 
 impl Span {
     /// Orders the copies of one partition, as Raft does. Each recovery raises the epoch.
-    pub(crate) const fn rank(self) -> (LeaderEpoch, KafkaOffset) {
+    pub const fn rank(self) -> (LeaderEpoch, KafkaOffset) {
         (self.epoch, self.end)
     }
 }

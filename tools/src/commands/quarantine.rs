@@ -90,6 +90,8 @@ struct Listing {
     entries: Vec<Listed>,
     /// The nodes whose entries are unknown, with the reasons.
     unread: BTreeMap<i32, String>,
+    /// The number of kept write-ahead logs that `--topic` has left out, although they may have its records.
+    unselected_logs: usize,
 }
 
 pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
@@ -97,14 +99,14 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     match command {
         Command::List(selection) => {
             let listing = list(&mut cluster, selection)?;
-            global.output().emit(&listing, text_of)?;
+            global.output().emit(&listing, |listing| text_of(listing) + &remark_on_logs(listing))?;
             check_complete(&listing)
         }
         Command::Read(arguments) => read(global, &mut cluster, arguments),
         Command::Offer(Place { path, node }) => {
-            ask(&mut cluster, *node, QuarantineRequest::Offer { path: path.clone() })?;
-            let text =
-                format!("node {node} reports this entry to `thalweg cluster recover`, unless its replica has more\n");
+            let request = QuarantineRequest::Offer { path: path.clone() };
+            let QuarantineReply::Offered(path) = ask(&mut cluster, *node, request)? else { return Err(misfit()) };
+            let text = format!("the entry is now {path}, and node {node} reports it to `thalweg cluster recover`\n");
             global.output().emit(&BTreeMap::from([("offered", path)]), |_| text.clone())
         }
         Command::Empty(arguments) => empty(global, &mut cluster, arguments),
@@ -138,10 +140,13 @@ fn list(cluster: &mut Cluster, selection: &Selection) -> Result<Listing, Failure
             Err(failure) => drop(listing.unread.insert(node, failure.to_string())),
         }
     }
-    listing.entries.retain(|Listed { entry, .. }| {
-        let has_topic = selection.topic.is_none() || entry.topic == selection.topic;
-        has_topic && selection.path.as_ref().is_none_or(|path| *path == entry.path)
-    });
+    if let Some(path) = &selection.path {
+        listing.entries.retain(|listed| Path::new(&listed.entry.path) == Path::new(path));
+    }
+    if selection.topic.is_some() {
+        listing.unselected_logs = listing.entries.iter().filter(|listed| listed.entry.topic.is_none()).count();
+        listing.entries.retain(|listed| listed.entry.topic == selection.topic);
+    }
     Ok(listing)
 }
 
@@ -190,6 +195,16 @@ fn text_of(listing: &Listing) -> String {
         ]);
     }
     table.render()
+}
+
+fn remark_on_logs(listing: &Listing) -> String {
+    match listing.unselected_logs {
+        0 => String::new(),
+        count => format!(
+            "--topic leaves out the kept write-ahead logs ({count}), which may have its records too; \
+             `thalweg quarantine list` shows them\n"
+        ),
+    }
 }
 
 const fn remark_on(entry: &Quarantined) -> &'static str {
@@ -259,32 +274,51 @@ struct Emptied {
 }
 
 fn empty(global: &Global, cluster: &mut Cluster, arguments: &EmptyArguments) -> Result<(), Failure> {
-    let listing = list(cluster, &arguments.selection)?;
-    let losses: Losses = listing.entries.iter().map(|listed| listed.entry.loss()).collect();
-
-    if arguments.execute {
-        let accept = arguments.accept.consent();
-        losses.check(&accept)?;
-        for Listed { node, entry } in &listing.entries {
-            let path = entry.path.clone();
-            ask(
-                cluster,
-                *node,
-                QuarantineRequest::Delete { path, size_bytes: entry.size_bytes, accept: accept.clone() },
-            )?;
-        }
+    let mut listing = list(cluster, &arguments.selection)?;
+    if arguments.selection.path.is_some() && listing.entries.is_empty() {
+        check_complete(&listing)?;
+        return Err(Failure::new("no entry matches this path").hint("`thalweg quarantine list` shows the paths"));
     }
 
-    let emptied = Emptied { listing, losses, deleted: arguments.execute };
-    global.output().emit(&emptied, |emptied| {
-        let table = text_of(&emptied.listing);
-        if emptied.listing.entries.is_empty() {
-            table
-        } else if emptied.deleted {
-            table + "these entries are deleted\n"
-        } else {
-            table + &consent::render(&emptied.losses) + "nothing was changed: --execute deletes these entries\n"
-        }
-    })?;
-    check_complete(&emptied.listing)
+    let mut failures = Vec::new();
+    if arguments.execute {
+        let accept = arguments.accept.consent();
+        losses_of(&listing).check(&accept)?;
+        listing.entries.retain(|Listed { node, entry }| {
+            let path = entry.path.clone();
+            let request = QuarantineRequest::Delete { path, size_bytes: entry.size_bytes, accept: accept.clone() };
+            let Err(failure) = ask(cluster, *node, request) else { return true };
+            failures.push(failure.context(format!("cannot delete {} on node {node}", entry.path)));
+            false
+        });
+    }
+
+    let emptied = Emptied { losses: losses_of(&listing), listing, deleted: arguments.execute };
+    if failures.is_empty() || !emptied.listing.entries.is_empty() {
+        global.output().emit(&emptied, |emptied| text_of_emptied(emptied) + &remark_on_logs(&emptied.listing))?;
+    }
+
+    let complete = check_complete(&emptied.listing);
+    let failed = failures.len();
+    let Some(first) = failures.into_iter().next() else { return complete };
+    let failure = first.also(format!("{failed} of {} deletions failed", failed + emptied.listing.entries.len()));
+    Err(match complete {
+        Ok(()) => failure,
+        Err(unread) => failure.also(unread),
+    })
+}
+
+fn losses_of(listing: &Listing) -> Losses {
+    listing.entries.iter().map(|listed| listed.entry.loss()).collect()
+}
+
+fn text_of_emptied(emptied: &Emptied) -> String {
+    let table = text_of(&emptied.listing);
+    if emptied.listing.entries.is_empty() {
+        table
+    } else if emptied.deleted {
+        table + "these entries are deleted\n"
+    } else {
+        table + &consent::render(&emptied.losses) + "nothing was changed: --execute deletes these entries\n"
+    }
 }

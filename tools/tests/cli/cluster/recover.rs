@@ -4,6 +4,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use thalweg_protocol::records::BatchBuilder;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
 use thalweg_testkit::{Cluster, Options};
 
 use crate::support::{eventually, thalweg, thalweg_with_input};
@@ -147,4 +149,43 @@ fn a_partition_without_any_replica_continues_empty() {
     run(&keep).ok();
     run(&["produce", "sole", "after"]).ok();
     assert_eq!(run(&["consume", "sole", "-e"]).ok(), "after\n");
+}
+
+#[test]
+fn an_offered_entry_that_starts_after_offset_0_replaces_an_empty_replica() {
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1).property("thalweg.balance.enable", false));
+    let bootstrap = nodes.bootstrap();
+    let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
+    run(&["topic", "create", "pair", "--replication-factor", "2"]).ok();
+    let topic = run(&["topic", "describe", "pair", "--json"]).json();
+    let [lost, left] = [0, 1].map(|at| topic["topics"][0]["partitions"][0]["replicas"][at].as_i64().unwrap());
+    nodes.node(lost).kill9();
+    eventually(|| {
+        let report = run(&["cluster", "recover", "pair:0"]);
+        if report.code == Some(0) { Ok(()) } else { Err(report.to_string()) }
+    });
+
+    let quarantine = nodes.get(left).data_dir().join("quarantine");
+    let plant = |slot: &str, epoch| {
+        let mut builder = BatchBuilder::new().with_base_offset(KafkaOffset(8)).with_leader_epoch(LeaderEpoch(epoch));
+        builder.push(TimestampMs(1 << 42), None, Some(b"saved".as_slice()), &[]).unwrap();
+        let dir = quarantine.join(slot).join("pair-0");
+        std::fs::create_dir_all(&dir).unwrap();
+        std::fs::write(dir.join("00000000000000000008.log"), builder.build().unwrap()).unwrap();
+        dir.display().to_string()
+    };
+    let (older, later, node) = (plant("1", -1), plant("2", 50), left.to_string());
+    assert!(run(&["quarantine", "offer", &older, "--node", &node]).failed().contains("would keep this node's replica"));
+    let offered = run(&["quarantine", "offer", &later, "--node", &node, "--json"]).json();
+    assert_eq!(offered["offered"], json!(quarantine.join("offered/pair-0")));
+
+    assert!(run(&["cluster", "recover"]).ok().contains("segments only"));
+    run(&["cluster", "recover", "pair:0", "--keep", &node, "--execute"]).ok();
+    assert_eq!(run(&["consume", "pair", "-e"]).ok(), "saved\n");
+
+    let with_slash = format!("{older}/");
+    let empty =
+        ["quarantine", "empty", "--node", &node, "--path", &with_slash, "--execute", "--accept", "removed-records"];
+    assert!(run(&empty).ok().contains("these entries are deleted"));
+    assert!(run(&empty).failed().contains("no entry matches this path"));
 }

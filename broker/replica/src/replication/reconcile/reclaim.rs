@@ -55,12 +55,16 @@ pub(in crate::replication) async fn spare_segments(
 
     let directory_name = OsString::from(format!("{name}-{index}"));
     let found = host.store().spare_segments(group, &directory_name, *topic.id.as_bytes()).await?;
-    let Some((span, log)) = found.zip(host.store().log(group)) else { return Ok(found) };
+    Ok(found.filter(|span| is_better_than_replica(host, group, *span)))
+}
 
+/// Whether a recovery would prefer these segments to this core's log of the group.
+pub fn is_better_than_replica(host: &impl ReplicaHost, group: GroupId, span: Span) -> bool {
+    let Some(log) = host.store().log(group) else { return true };
     let log = log.borrow();
     let ends_later = (Term::from(span.epoch), span.end) > (log.last_term(), log.next_offset());
-    let is_better = ends_later && span.start <= log.log_start_offset();
-    Ok(is_better.then_some(span))
+    let is_empty = log.next_offset() == log.log_start_offset();
+    ends_later && (is_empty || span.start <= log.log_start_offset())
 }
 
 /// Replaces the kept logs that have less than an offered entry.

@@ -10,6 +10,8 @@ use thalweg_messages::quarantine::{QuarantineReply, QuarantineRequest, Quarantin
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
+use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::reconcile::is_better_than_replica;
 use thalweg_replica::replication::recovery::has_leader;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::{Disk, OpenMode, direct_disk};
@@ -51,7 +53,7 @@ pub(super) async fn answer(context: &Context, request: QuarantineRequest) -> Res
             let piece = read(disk, &entry.segment_path(KafkaOffset(segment)), position).await.map_err(failed)?;
             Ok(QuarantineReply::Piece(piece))
         }
-        QuarantineRequest::Offer { path } => offer(context, disk, &path).await.map(|()| QuarantineReply::Done),
+        QuarantineRequest::Offer { path } => offer(context, disk, &path).await.map(QuarantineReply::Offered),
         QuarantineRequest::Delete { path, size_bytes, accept } => {
             delete(context, disk, &path, size_bytes, &accept).await.map(|()| QuarantineReply::Done)
         }
@@ -167,7 +169,8 @@ async fn read(disk: &dyn Disk, path: &Path, position: u64) -> Result<String, Sto
     Ok(STANDARD.encode(piece))
 }
 
-async fn offer(context: &Context, disk: &dyn Disk, path: &str) -> Result<(), Refused> {
+/// Returns the entry's new path.
+async fn offer(context: &Context, disk: &dyn Disk, path: &str) -> Result<String, Refused> {
     let entry = find_entry(context, disk, path, Operation::Alter).await?;
     if is_topic_gone(context, disk, &entry).await {
         return Err(invalid("the entry's topic no longer exists: read the entry instead"));
@@ -187,7 +190,39 @@ async fn offer(context: &Context, disk: &dyn Disk, path: &str) -> Result<(), Ref
     if !info.holders().contains(&core.shared.config.node_id.0) {
         return Err(invalid("a recovery can keep only a node that has a replica: read the entry instead"));
     }
-    quarantine::offer(disk, &entry).await.map(drop).map_err(failed)
+    check_usable(context, disk, &entry, info.group).await?;
+
+    let offered = quarantine::offer(disk, &entry).await.map_err(failed)?;
+    Ok(offered.dir.to_string_lossy().into_owned())
+}
+
+/// Fails if a recovery would ignore the entry.
+async fn check_usable(context: &Context, disk: &dyn Disk, entry: &Entry, group: GroupId) -> Result<(), Refused> {
+    let span = span_of(disk, &entry.dir).await.map_err(failed)?;
+    let span = span.ok_or_else(|| invalid("the entry has no intact batch"))?;
+
+    let core = &context.core;
+    let compared = core.on(core.owner(group), move |core| async move { is_better_than_replica(&core, group, span) });
+    let is_better = compared.await.map_err(|_| Refused::new(ErrorCode::BrokerNotAvailable, "this node is stopping"))?;
+    if !is_better {
+        return Err(invalid(
+            "a recovery would keep this node's replica, which starts earlier or has a later epoch or end: read the \
+             entry instead",
+        ));
+    }
+
+    // An offer replaces only the one on its own drive.
+    for other in quarantine::list(disk, &core.shared.config.log_dirs).await.map_err(failed)? {
+        let is_rival =
+            other.is_offered() && other.partition() == entry.partition() && other.log_dir() != entry.log_dir();
+        if is_rival
+            && !is_topic_gone(context, disk, &other).await
+            && span_of(disk, &other.dir).await.map_err(failed)?.is_some_and(|other| other.rank() > span.rank())
+        {
+            return Err(invalid("a recovery would take the later entry that is offered on another drive of this node"));
+        }
+    }
+    Ok(())
 }
 
 async fn delete(
