@@ -58,6 +58,7 @@ fn compaction_keeps_the_latest_record_of_each_key_and_skips_the_active_segment()
 #[test]
 fn an_overdue_newest_segment_is_compacted_without_a_later_write() {
     let sim = SimDisk::new(1);
+    sim.set_wall_clock(NOW);
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
     let config = || LogConfig { compacts_newest: true, max_compaction_lag_ms: 5000, ..compacted() };
@@ -85,6 +86,7 @@ fn an_overdue_newest_segment_is_compacted_without_a_later_write() {
 fn a_segment_without_a_past_timestamp_is_overdue_by_its_creation_also_after_a_restart() {
     for date in [TimestampMs::NONE, TimestampMs(NOW.0 + 3_000_000)] {
         let sim = SimDisk::new(1);
+        sim.set_wall_clock(NOW);
         let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
         filled_with_dates(&mut running, &["a", "a"], |_| date);
         running.close();
@@ -165,6 +167,7 @@ fn is_due(log: &LogRef, now: TimestampMs) -> bool {
 #[test]
 fn a_log_is_due_for_compaction_by_kafkas_rules() {
     let sim = SimDisk::new(1);
+    sim.set_wall_clock(NOW);
     let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
     let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
     let due = |change: &dyn Fn(&mut LogConfig), after_ms: i64| {
