@@ -215,3 +215,29 @@ fn users_of_kafka_keep_their_passwords() {
     ];
     assert_eq!(listed["users"], json!(expected));
 }
+
+#[test]
+fn emptying_the_quarantine_reports_and_audits_the_deletions_beside_a_denial() {
+    let (operator, broker) = secured();
+    let run = |line: &str| operator.run(line);
+    let entries = ["orders-0", "payments-0"].map(|name| broker.data_dir().join("quarantine/1").join(name));
+    for entry in &entries {
+        fs::create_dir_all(entry).unwrap();
+        fs::write(entry.join("00000000000000000000.log"), []).unwrap();
+    }
+    add_user(&operator, "alice");
+    run("acl grant alice --cluster --operation alter,describe").ok();
+    run("acl grant alice --topic payments --operation delete").ok();
+
+    let emptied = run("quarantine empty --all --execute --accept removed-records --profile alice");
+    assert!(emptied.failed().contains("orders-0") && emptied.failed().contains("1 of 2"), "{emptied}");
+    assert!(emptied.text().contains("payments-0") && !emptied.text().contains("orders-0"), "{emptied}");
+    assert_eq!(entries.map(|entry| entry.exists()), [true, false]);
+    eventually(|| {
+        let events = run("audit --action quarantine.delete");
+        if events.text().contains("User:alice") { Ok(()) } else { Err(events.to_string()) }
+    });
+
+    fs::create_dir_all(broker.data_dir().join("thalweg/returned-0.lost")).unwrap();
+    assert!(run("quarantine empty --topic orders").ok().contains("leaves out the kept write-ahead logs (1)"));
+}

@@ -157,6 +157,8 @@ fn an_offered_entry_that_starts_after_offset_0_replaces_an_empty_replica() {
     let bootstrap = nodes.bootstrap();
     let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
     run(&["topic", "create", "pair", "--replication-factor", "2"]).ok();
+    // A leader that serves has given both replicas its epoch.
+    run(&["consume", "pair", "-e"]).ok();
     let topic = run(&["topic", "describe", "pair", "--json"]).json();
     let [lost, left] = [0, 1].map(|at| topic["topics"][0]["partitions"][0]["replicas"][at].as_i64().unwrap());
     nodes.node(lost).kill9();
