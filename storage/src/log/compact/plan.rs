@@ -115,7 +115,12 @@ impl PartitionLog {
 
     /// The most that [`Self::compacted_up_to`] can become before the next seal: through a pass in progress, or a
     /// restart. Without a flush, a mirror that may be rewound seals nothing beyond its `compact_before`.
+    /// An earlier rewrite counts under any present policy.
     pub fn compactable_up_to(&self) -> KafkaOffset {
+        let is_untouched = self.compaction.reach == KafkaOffset::ZERO && self.rewritten_up_to().is_none();
+        if is_untouched && !self.config.compact_enabled {
+            return KafkaOffset::ZERO;
+        }
         let sealed = self.segments.iter().rev().find(|segment| segment.active.is_none());
         sealed.map_or(KafkaOffset::ZERO, |segment| segment.content.next_offset).max(self.compacted_up_to())
     }
@@ -158,7 +163,12 @@ impl PartitionLog {
 
     fn is_overdue<'a>(&self, mut dirty: impl Iterator<Item = &'a Segment>, now: Moment) -> bool {
         let until = now.date.0.saturating_sub(self.config.max_compaction_lag_ms);
-        dirty.any(|segment| segment.content.first_timestamp.0 > 0 && segment.content.first_timestamp.0 < until)
+        dirty.any(|Segment { content, created, .. }| {
+            // The first batch may have no timestamp, or one in the future. Only cleaned segments are merged, so a
+            // rewrite keeps a dirty segment's date.
+            let is_old = content.size_bytes > 0 && created.0 < until;
+            is_old || (1..until).contains(&content.first_timestamp.0)
+        })
     }
 }
 
