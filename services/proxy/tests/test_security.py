@@ -166,6 +166,9 @@ def test_a_denial_also_stops_records_that_were_read_ahead(nodes, alice, topic):
         assert refusal(instance.poll()) == 40301
         nodes[0].kafka.store(topic, b"3")
         assert events.next("error")["error_code"] == 40301
+        # Meanwhile the instance joins again, and gets no partition.
+        time.sleep(3)
+        assert refusal(instance.poll()) == 40301
 
 
 @pytest.mark.parametrize("polled", [0, 1], ids=["direct", "relayed"])

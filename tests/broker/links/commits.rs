@@ -22,9 +22,7 @@ pub fn commit_of(site: &Site, id: &'static str) -> EndTxnRequest {
 pub fn is_confirmed(site: &Site, commit: &EndTxnRequest) -> bool {
     eventually(|| {
         let mut client = wire::Client::try_connect(&site.bootstrap).unwrap();
-        // A coordinator closes a connection from before its election.
-        let response = client.try_ask(3, commit).map_err(|reply| format!("{reply:?}"))?;
-        match ErrorCode::from_code(response.error_code) {
+        match ErrorCode::from_code(client.try_ask(3, commit).unwrap().error_code) {
             Some(ErrorCode::None) => Ok(true),
             Some(ErrorCode::InvalidProducerIdMapping) => Ok(false),
             other => Err(format!("{other:?}")),

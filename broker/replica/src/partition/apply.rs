@@ -16,7 +16,6 @@ impl Partition {
     pub fn role_changed(&mut self, change: &RoleChange) -> bool {
         if change.is_leader() {
             self.replication = Replication::of(self.replicas.len());
-            self.has_led_before = self.elected_at.is_some();
             self.elected_at = Some(self.log.borrow().exact_instant());
         }
         self.verifications.forget();

@@ -24,7 +24,7 @@ pub(super) fn reused_sequences() -> ProduceRejection {
 #[derive(Clone, Copy)]
 pub struct ProducerConnection {
     pub opened: Instant,
-    /// Whether its client repeats the request if the connection is closed.
+    /// Whether its client is known to repeat the request if the connection is closed.
     pub retries: bool,
 }
 
@@ -74,12 +74,12 @@ impl Partition {
         if self.committers.admit((producer, epoch), connection.opened) { Ok(()) } else { Err(SUPERSEDED) }
     }
 
-    /// A coordinator that leads again does not know which connections a producer has used before its election.
+    /// A new coordinator does not know which connections a producer has used before its election.
     ///
     /// # Errors
-    /// [`SUPERSEDED`], if the request may have been meant for an earlier leadership of this replica.
+    /// [`SUPERSEDED`], if the request may have been meant for an earlier coordinator.
     pub fn check_one_leadership(&self, connection: ProducerConnection) -> Result<(), ErrorCode> {
-        let is_older = self.has_led_before && Some(connection.opened) < self.elected_at;
+        let is_older = self.leader_epoch().0 > 0 && Some(connection.opened) < self.elected_at;
         if is_older && connection.retries { Err(SUPERSEDED) } else { Ok(()) }
     }
 

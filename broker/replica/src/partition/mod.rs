@@ -110,8 +110,6 @@ pub struct Partition {
     /// Unknown producers that must resend their first batch.
     turned_away: turned_away::TurnedAway,
     elected_at: Option<std::time::Instant>,
-    /// Whether `elected_at` is not this replica's first election.
-    has_led_before: bool,
     committers: delayed::Committers,
     mirror: Option<Arc<Mirror>>,
     fence: Option<Arc<Fence>>,
@@ -183,7 +181,6 @@ impl Partition {
             verifications: verification::Verifications::default(),
             turned_away: turned_away::TurnedAway::default(),
             elected_at: None,
-            has_led_before: false,
             committers: delayed::Committers::default(),
             mirror: None,
             fence: None,

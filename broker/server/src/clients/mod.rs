@@ -101,14 +101,14 @@ pub struct Client {
 pub struct Software {
     pub name: String,
     pub version: String,
-    /// The client's ApiVersions is from before that KIP.
-    pub predates_names: bool,
+    /// The version of the connection's last ApiVersions request.
+    pub api_versions: Option<i16>,
 }
 
 impl Default for Software {
     /// Kafka uses the same placeholder.
     fn default() -> Self {
-        Self { name: "unknown".to_owned(), version: "unknown".to_owned(), predates_names: false }
+        Self { name: "unknown".to_owned(), version: "unknown".to_owned(), api_versions: None }
     }
 }
 
@@ -283,8 +283,10 @@ impl Client {
         self.software.replace(software);
     }
 
-    pub fn predates_software_names(&self) -> bool {
-        self.software.borrow().predates_names
+    /// kafkajs repeats no transactional request to a coordinator. It names itself nowhere, and sends ApiVersions in
+    /// version 2 or not at all.
+    pub fn retries_at_coordinators(&self) -> bool {
+        self.software.borrow().api_versions.is_some_and(|version| version != 2)
     }
 
     pub fn software(&self) -> Software {

@@ -9,8 +9,7 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
     AddOffsetsToTxnRequest, ApiVersionsRequest, ConsumerGroupHeartbeatRequest, DescribeTransactionsRequest,
-    ElectLeadersRequest, EndTxnRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest, ProducerId, TopicName,
-    TransactionalId,
+    EndTxnRequest, FindCoordinatorRequest, GroupId, InitProducerIdRequest, ProducerId, TopicName, TransactionalId,
 };
 use thalweg_testkit::{Broker, Cluster, Options, Signal};
 
@@ -60,24 +59,19 @@ fn resume_alone<T>(cluster: &Cluster, old: i32, answer: impl FnOnce() -> T) -> T
 
 /// Returns the coordinator, and a commit that it refuses because no transaction has begun.
 fn init(cluster: &Cluster) -> (i32, EndTxnRequest) {
-    init_as(cluster, "paused", 0)
-}
-
-fn init_as(cluster: &Cluster, id: &'static str, paused: i32) -> (i32, EndTxnRequest) {
-    let id = TransactionalId(StrBytes::from_static_str(id));
     let init = InitProducerIdRequest::default()
-        .with_transactional_id(Some(id.clone()))
+        .with_transactional_id(Some(TransactionalId(KEY)))
         .with_transaction_timeout_ms(600_000)
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
-    let mut commit = EndTxnRequest::default().with_transactional_id(id).with_committed(true);
-    at_coordinator(cluster, TRANSACTION, paused, |client| {
+    let mut commit = EndTxnRequest::default().with_transactional_id(TransactionalId(KEY)).with_committed(true);
+    at_coordinator(cluster, TRANSACTION, 0, |client| {
         let answer = client.ask(5, &init);
         (commit.producer_id, commit.producer_epoch) = (answer.producer_id, answer.producer_epoch);
         answer.error_code == 0
     });
     let refuses = |client: &mut Client| client.ask(5, &commit).error_code == ErrorCode::InvalidTxnState.code();
-    (at_coordinator(cluster, TRANSACTION, paused, refuses), commit)
+    (at_coordinator(cluster, TRANSACTION, 0, refuses), commit)
 }
 
 #[test]
@@ -103,7 +97,7 @@ fn a_commit_is_not_refused_for_a_transaction_that_began_at_the_successor() {
 
 /// With `socket.max.fails=0`, librdkafka repeats a request on the same connection, so both can be delayed.
 #[test]
-fn only_a_coordinator_that_returns_closes_the_connections_from_before_an_election() {
+fn a_coordinator_closes_a_connection_from_before_its_election_unless_it_is_of_kafkajs() {
     let cluster = start();
     let (_, commit) = init(&cluster);
     let add = AddOffsetsToTxnRequest::default()
@@ -114,37 +108,27 @@ fn only_a_coordinator_that_returns_closes_the_connections_from_before_an_electio
     let adds = |client: &mut Client| client.ask(3, &add).error_code == 0;
     at_coordinator(&cluster, GROUP, 0, |_| true);
     let old = at_coordinator(&cluster, TRANSACTION, 0, adds);
-    let mut earlier = [1, 2, 3].map(|node| Client::connect(cluster.get(node).bootstrap()));
-    for client in &mut earlier {
-        client.ask(0, &FindCoordinatorRequest::default().with_key(KEY));
-    }
-    let mut of_kafkajs = Client::connect(cluster.get(old).bootstrap());
-    of_kafkajs.ask(2, &ApiVersionsRequest::default());
+    let connect = |node, version| {
+        let mut client = Client::connect(cluster.get(node).bootstrap());
+        client.ask(version, &ApiVersionsRequest::default());
+        client
+    };
+    let mut earlier = [1, 2, 3].map(|node| (connect(node, 0), connect(node, 2)));
 
-    // No request that was meant for the old coordinator is on a connection to its successor.
+    // A description tells the successor of no connection.
     cluster.get(old).pause();
-    let successor = at_coordinator(&cluster, TRANSACTION, old, adds);
-    let (_, other) = init_as(&cluster, "other", old);
-    let add_other = add.clone().with_transactional_id(other.transactional_id);
-    let add_other = add_other.with_producer_id(other.producer_id).with_producer_epoch(other.producer_epoch);
-    assert_eq!(earlier[successor as usize - 1].ask(3, &add_other).error_code, 0);
-
-    cluster.get(old).signal(Signal::Continue);
-    let elect = ElectLeadersRequest::default().with_topic_partitions(None).with_timeout_ms(5_000);
     let describe = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(KEY)]);
-    until(|| {
-        let mut client = Client::connect(cluster.get(old).bootstrap());
-        client.ask(2, &elect);
-        (client.ask(0, &describe).transaction_states[0].error_code == 0).then_some(())
-    });
+    let describes = |client: &mut Client| client.ask(0, &describe).transaction_states[0].error_code == 0;
+    let successor = at_coordinator(&cluster, TRANSACTION, old, describes);
 
-    let delayed = &mut earlier[old as usize - 1];
+    let (delayed, of_kafkajs) = &mut earlier[successor as usize - 1];
     let abort = commit.clone().with_committed(false);
     for _ in 0..2 {
         assert!(!delayed.try_ask(3, &abort).is_ok_and(|answer| answer.error_code == 0));
     }
     assert!(matches!(delayed.reply(PATIENCE), Reply::Closed));
     until(|| (of_kafkajs.ask(1, &commit).error_code == 0).then_some(()));
+    cluster.get(old).signal(Signal::Continue);
 }
 
 /// The coordinator cannot tell whether it has a successor.

@@ -93,7 +93,7 @@ async fn admit(mut visit: Visit, route: Option<&'static Route>, body: &mut Incom
         Ok(memory) => memory,
         Err(problem) => return Page::problem(&visit, &problem),
     };
-    if needs_login {
+    if needs_login || (visit.is_post && route.class != Class::Login && visit.identity.has_lapsed()) {
         return login::give_back(&visit);
     }
     if !visit.is_post {

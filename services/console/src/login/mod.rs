@@ -141,6 +141,11 @@ impl Identity {
         !matches!(self, Self::Lapsed(_) | Self::Stranger { .. })
     }
 
+    /// Whether the ID token has expired since the request began.
+    pub(crate) fn has_lapsed(&self) -> bool {
+        matches!(self, Self::Session(session) if session.method == Method::Oidc && session.has_lapsed())
+    }
+
     /// The token of a browser's forms. It changes with the session.
     pub(crate) fn token(&self, secret: &str) -> String {
         let session = if let Self::Session(session) | Self::Lapsed(session) = self { session.id.as_str() } else { "" };

@@ -4,10 +4,12 @@ use std::time::{Duration, Instant};
 
 use hyper::header::ACCEPT;
 use thalweg_messages::relay::OfferId;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_service::http::media_types;
 use tokio::time::timeout;
 
 use super::instance::{Instance, Standing, State};
+use super::membership::Wanted;
 use super::reader::Found;
 use super::unpack::Room;
 use super::{instances, render, routing};
@@ -60,11 +62,23 @@ pub(crate) async fn get(call: &Call) -> Result<Reply> {
     }
 
     // An empty page would look like the end of the topic.
+    require_subscribed_topics(call, &state)?;
     let reader = &state.reader;
     let backlog = || reader.shortage().or_else(|| reader.starvation(Duration::ZERO));
     match delay.or_else(|| reader.lasting_hindrance()).or_else(backlog) {
         Some(error) => Err(error),
         None => Ok(Reply { page: Some(received), ..Reply::bytes("[]").media_type(format.media_type()) }),
+    }
+}
+
+/// A member gets no partition of a topic that its user may no longer see.
+fn require_subscribed_topics(call: &Call, state: &State) -> Result<()> {
+    let Some(membership) = &state.membership else { return Ok(()) };
+    match &membership.subscription.borrow().wanted {
+        Wanted::Topics(names) => {
+            names.iter().try_for_each(|name| call.require(Operation::Read, ResourceType::Topic, name))
+        }
+        Wanted::Pattern(_) => Ok(()),
     }
 }
 

@@ -132,14 +132,8 @@ fn ask<R: Request>(cluster: &Cluster, version: i16, request: &R, code: impl Fn(&
         for node in &cluster.nodes {
             let mut client = Client::connect(node.bootstrap());
             assert!(client.request(version, request));
-            let answer = match client.reply_of_any_size(PATIENCE) {
-                Reply::Answer(answer) => answer,
-                // A transaction coordinator closes a connection from before its election.
-                Reply::Closed => {
-                    errors.push(ErrorCode::NetworkException);
-                    continue;
-                }
-                Reply::Silence => panic!("no answer to API {}", R::KEY),
+            let Reply::Answer(answer) = client.reply_of_any_size(PATIENCE) else {
+                panic!("no answer to API {}", R::KEY)
             };
             let response = thalweg_client::frame::decode::<R>(answer, version, CORRELATION).unwrap();
             match ErrorCode::from_code(code(&response)).unwrap() {

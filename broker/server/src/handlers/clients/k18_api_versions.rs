@@ -45,10 +45,10 @@ pub(crate) fn start(
                 context.client.introduce(Software {
                     name: short(&request.client_software_name),
                     version: short(&request.client_software_version),
-                    predates_names: false,
+                    api_versions: Some(context.version),
                 });
-            } else if context.version < 3 {
-                context.client.introduce(Software { predates_names: true, ..context.client.software() });
+            } else {
+                context.client.introduce(Software { api_versions: Some(context.version), ..context.client.software() });
             }
             if code == ErrorCode::None
                 && let Some(session) = context.client.sasl()

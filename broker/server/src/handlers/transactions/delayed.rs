@@ -7,9 +7,8 @@ use thalweg_replica::partition::{ProducerConnection, SUPERSEDED};
 
 use crate::request::Context;
 
-/// kafkajs repeats no request to a coordinator, and is known only by the age of its ApiVersions.
 pub(super) fn connection(context: &Context) -> ProducerConnection {
-    ProducerConnection { opened: context.client.opened, retries: !context.client.predates_software_names() }
+    ProducerConnection { opened: context.client.opened, retries: context.client.retries_at_coordinators() }
 }
 
 /// The request's connection, if the transaction coordinator must check it. With transactions V2 the epoch suffices.
