@@ -279,6 +279,16 @@ fn a_table_that_follows_again_fails_over_only_after_its_new_copy() {
 }
 
 #[test]
+fn an_archive_of_a_table_is_set_aside_before_its_new_copy() {
+    let ((_east, east), (_west, west)) = (one(), one_with(options().settings(&["log.cleaner.backoff.ms=100"])));
+    rehearse_with_compaction(&east, &west);
+    west.run("link alter east --ignore log-start");
+    west.run("link follow east --force");
+    becomes(["ann", "bob"].map(String::from).to_vec(), || west.read("table", 0));
+    assert_eq!(west.read("table.set-aside", 0), ["bob", "ann"]);
+}
+
+#[test]
 fn a_topic_that_was_compacted_under_an_earlier_policy_gets_its_keys_back() {
     let ((_east, east), (_west, west)) = (one(), one_with(options().settings(&["log.cleaner.backoff.ms=100"])));
     rehearse_with_compaction(&east, &west);

@@ -2,8 +2,10 @@
 
 use std::process::Command;
 
+use rdkafka::producer::Producer as _;
+
 use super::site::transact;
-use super::{Broker, Site, becomes, numbers, one};
+use super::{Broker, PATIENCE, Site, becomes, numbers, one};
 
 /// Ten records of `orders` arrive. `other` goes on whatever becomes of `orders`.
 fn mirrored(east: &Site, west: &Site) {
@@ -36,6 +38,28 @@ fn retention_that_overtakes_the_link_stops_it_until_it_is_resumed() {
     node.await_metric("thalweg_link_stopped_partitions{link=\"east\"}", 1);
     west.run("link resume east --topics orders");
     becomes([numbers(0..10), numbers(15..20)].concat(), || west.read("orders", 0));
+}
+
+#[test]
+fn an_archive_that_starts_over_sets_all_its_records_aside() {
+    let ((_east, east), (mut node, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link alter east --ignore log-start");
+    let producer = east.transactional("open");
+    transact(&producer, &["orders"], "open", None).unwrap();
+    becomes(true, || west.batches("orders", 0).is_ok_and(|batches| batches.concat().ends_with(b"open\0")));
+
+    node.stop();
+    producer.commit_transaction(PATIENCE).unwrap();
+    becomes(11, || east.read("orders", 0).len());
+    east.write("orders", &numbers(12..20));
+    east.run("topic trim orders --before 15");
+    node.restart();
+    west.says("link status", "the source has deleted the offsets");
+
+    west.run("link resume east --topics orders");
+    becomes(numbers(15..20), || west.read("orders", 0));
+    assert_eq!(west.read("orders.set-aside", 0), [numbers(0..10), vec!["open".to_owned()]].concat());
 }
 
 /// Situation 6.

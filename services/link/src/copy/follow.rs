@@ -319,6 +319,9 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         if stream.cursor.borrow_mut().relocate(source_start, source_end, route.skipping.limit(end.offset))? {
             replica.status.borrow_mut().whole_from = source_start;
             if end.stable < end.offset {
+                if !link.spec.follows.log_start {
+                    super::trim::set_aside_all(site, replica, (log_start, end.offset)).await?;
+                }
                 return end_transactions(copier, replica, route, end.offset..source_start).await;
             }
             if end.offset == 0 {

@@ -188,7 +188,8 @@ impl<S: Site> Copier<S> {
         match mirror.stage {
             Stage::Returning | Stage::Cutting => {
                 let starts_over = known.starts_over && mirror.stage == Stage::Returning;
-                let goal = trim::Goal { end: known.end, starts_over, source_end: known.may_skip_to };
+                let is_archive = !self.run.link.spec.follows.log_start;
+                let goal = trim::Goal { end: known.end, starts_over, source_end: known.may_skip_to, is_archive };
                 return Job::Trim(mirror.stage, goal, mirror.began);
             }
             Stage::Sealed | Stage::Abandoned | Stage::Promoted => return Job::Rest(mirror.stage),

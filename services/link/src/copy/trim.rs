@@ -27,11 +27,13 @@ pub(super) struct Goal {
     pub(super) starts_over: bool,
     /// The source's end when the return was planned, which a new copy must reach.
     pub(super) source_end: i64,
+    /// The mirror keeps records that its source has deleted.
+    pub(super) is_archive: bool,
 }
 
 /// Returns once nothing is left to remove. A rewind ends the leader's epoch, so the next leader gets that far.
 pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal: Goal) -> Result<()> {
-    let Goal { end, starts_over, source_end } = goal;
+    let Goal { end, starts_over, source_end, is_archive } = goal;
     let position = replica.look(site, Order::Rest(stage)).await?;
     let is_returning = stage == Stage::Returning;
     // A failover aborts the open transactions, whose records go aside too.
@@ -42,17 +44,12 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     // Any replica may have compacted under an earlier policy. A node below level 7 reports its sealed segments even if
     // it never has, so such a cluster goes by the leader's log.
     let has_safeguards = site.image().level >= ClusterLevel::SAFEGUARDS;
-    let may_be_compacted = is_returning && (has_safeguards || position.is_compacted || position.compacted_end > 0);
     let mut replaced_end = 0;
-    if may_be_compacted {
+    if is_returning && (has_safeguards || position.is_compacted || position.compacted_end > 0) {
         replaced_end = position.compacted_end.max(compacted_end(site, replica, position.end.offset).await?);
     }
     let offsets = (end.stable.min(position.end.stable).max(position.log_start), position.end.offset);
-    let mut scan = Scan::new(KafkaOffset(end.offset), !is_returning);
-    let mut reader = Reader::new(offsets);
-    while let Some(read) = reader.next(site, replica).await? {
-        each_batch(&read).for_each(|batch| scan.add(&batch));
-    }
+    let mut scan = scan(site, replica, offsets, Scan::new(KafkaOffset(end.offset), !is_returning)).await?;
     let (offset, open) = match scan.cut.clone() {
         Some(cut) => cut,
         // Only deleted records follow the end.
@@ -65,11 +62,18 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
         }
         None => return Ok(()),
     };
-    set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await?;
 
+    let may_be_compacted = is_returning && (position.is_compacted || replaced_end > 0);
     let mut rewind = Rewind { offset, may_be_compacted, open: open.into_iter().collect() };
     let is_replaced = replaced_end > rewind.stable_offset().0;
-    if is_returning && (starts_over || is_replaced || position.log_start > offset.0) {
+    let empties = is_returning && (starts_over || is_replaced || position.log_start > offset.0);
+    if empties && is_archive {
+        set_aside_all(site, replica, (position.log_start, position.end.offset)).await?;
+    } else {
+        set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await?;
+    }
+
+    if empties {
         // The shared records may be incomplete, so all are copied again.
         rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
         // A failover must know that the new copy is unfinished. Below level 7 the metadata cannot hold that.
@@ -85,6 +89,20 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     tracing::warn!(topic, partition, from = position.end.offset, to = %rewind.offset, "a link rewinds a partition");
     replica.order(site, Order::Rewind { stage, end: position.end.offset, rewind }).await?;
     Err(Error::Moved)
+}
+
+/// Precedes the emptying of an archive, whose new copy lacks all that the source has deleted by then.
+pub(super) async fn set_aside_all(site: &impl Site, replica: &Replica, offsets: (i64, i64)) -> Result<()> {
+    let scan = scan(site, replica, offsets, Scan::new(KafkaOffset::ZERO, false)).await?;
+    set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await
+}
+
+async fn scan(site: &impl Site, replica: &Replica, offsets: (i64, i64), mut scan: Scan) -> Result<Scan> {
+    let mut reader = Reader::new(offsets);
+    while let Some(read) = reader.next(site, replica).await? {
+        each_batch(&read).for_each(|batch| scan.add(&batch));
+    }
+    Ok(scan)
 }
 
 async fn set_aside_lost(

@@ -81,7 +81,7 @@ pub(super) async fn prepare<S: Site>(
                 (Ok(mut found), Some((topic, _))) => {
                     note_readers(&topic.name, &mut found, readers.as_ref());
                     returns.notes.extend(parting::notes(&candidate.local.name, &found, link.spec.follows.log_start));
-                    returns.notes.extend(note_on_table(site, candidate.local, &found));
+                    returns.notes.extend(note_on_table(site, link, candidate.local, &found));
                     let deleted: Vec<_> = found.iter().map(Parting::deleted_at_source).collect();
                     returns.losses.extend(retention::of_follower(site, source, link, candidate.local, &deleted).await);
                     returns.mirrors.push(mirror_of(&candidate, topic, &found));
@@ -97,12 +97,13 @@ pub(super) async fn prepare<S: Site>(
 }
 
 /// Only the rewind learns how far the replicas have compacted.
-fn note_on_table(site: &impl Site, topic: &Topic, partings: &[Parting]) -> Option<String> {
+fn note_on_table(site: &impl Site, link: &Link, topic: &Topic, partings: &[Parting]) -> Option<String> {
     let is_compacted = site.settings().topic_config(&topic.configs).cleanup_policy.compact;
     let is_rewound = partings.iter().any(|parting| parting.fork.offset < parting.own.end);
+    let first = if link.spec.follows.log_start { "" } else { " All its records are set aside first." };
     (is_compacted && is_rewound).then(|| {
         format!(
-            "`{}` is compacted, so it may be emptied and copied again; it lacks keys until that copy has finished.",
+            "`{}` is compacted, so it may be emptied and copied again; it lacks keys until that copy has finished.{first}",
             topic.name
         )
     })
@@ -164,8 +165,12 @@ fn mirror_of(candidate: &Candidate<'_>, source: &metadata::Topic, partings: &[Pa
         if fork.offset < own.end {
             planned.beyond.push((index, fork.offset, own.end));
         }
+        let source_end = source.as_ref().map(|source| source.end);
+        let known = local.mirror.as_ref().and_then(|mirror| mirror.partitions.get(index as usize));
+        let is_being_recopied = known.and_then(|known| known.recopy_end).is_some_and(|end| fork.offset < end);
         mirror.partitions.push(MirrorPartition {
-            may_skip_to: source.as_ref().map_or(-1, |source| source.end),
+            may_skip_to: source_end.unwrap_or(-1),
+            recopy_end: source_end.filter(|_| is_being_recopied),
             end: *fork,
             starts_over: *starts_over,
             keeps_all: is_still && fork.offset == own.end,

@@ -106,6 +106,9 @@ impl PartitionLog {
     /// Only records before this offset have ever replaced earlier ones. A pass that ends early has used the keys of
     /// segments that it has not rewritten.
     pub fn compacted_up_to(&self) -> KafkaOffset {
+        if self.is_plain() {
+            return KafkaOffset::ZERO;
+        }
         let mut reach = self.compaction.reach.max(self.compaction.earlier_reach);
         if self.config.compacts_newest {
             reach = reach.max(self.compaction.earlier_sealed_end);
@@ -117,12 +120,19 @@ impl PartitionLog {
     /// restart. Without a flush, a mirror that may be rewound seals nothing beyond its `compact_before`.
     /// An earlier rewrite counts under any present policy.
     pub fn compactable_up_to(&self) -> KafkaOffset {
-        let is_untouched = self.compaction.reach == KafkaOffset::ZERO && self.rewritten_up_to().is_none();
-        if is_untouched && !self.config.compact_enabled {
+        if self.is_plain() {
             return KafkaOffset::ZERO;
         }
         let sealed = self.segments.iter().rev().find(|segment| segment.active.is_none());
         sealed.map_or(KafkaOffset::ZERO, |segment| segment.content.next_offset).max(self.compacted_up_to())
+    }
+
+    /// Whether the log is not compacted, and was not under an earlier policy. A shipment or a repair also rewrites
+    /// segments, so their generation does not tell.
+    fn is_plain(&self) -> bool {
+        let is_compacted = |it: &Segment| it.rewritten.cleaned || it.rewritten.purged_up_to > KafkaOffset::ZERO;
+        let was_compacted = self.compaction.reach > KafkaOffset::ZERO || self.segments.iter().any(is_compacted);
+        !self.config.compact_enabled && !was_compacted
     }
 
     /// An older copy of the log can be continued with this one's batches only from this offset on. Tombstones or

@@ -109,6 +109,26 @@ fn a_shipment_has_more_files_than_it_may_keep_open() {
     install(&mut receiver, delivery, &history);
 }
 
+/// A link would otherwise empty a plain topic for a new copy.
+#[test]
+fn only_compacted_segments_count_as_compacted_after_a_shipment() {
+    for compacts in [false, true] {
+        let mut sender = Replica::new(1, &compacted());
+        let mut history = History::new(0);
+        sender.write(&mut history, &mut SimRandom::new(5), 200);
+        if compacts {
+            history.compact(&mut sender.running);
+        }
+
+        let mut receiver = Replica::new(2, &compacted());
+        let (delivery, _) = transfer(&mut receiver, &ship(&mut sender), |_, _| {});
+        install(&mut receiver, delivery, &history);
+        let log = receiver.store().log(GROUP).unwrap();
+        log.borrow_mut().set_config(LogConfig { compact_enabled: false, ..compacted() });
+        assert_eq!(log.borrow().compactable_up_to() > KafkaOffset::ZERO, compacts);
+    }
+}
+
 #[test]
 fn damaged_indexes_are_rebuilt_by_the_receiver() {
     for writes_checksums in [false, true] {
