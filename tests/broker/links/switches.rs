@@ -63,6 +63,9 @@ fn a_rehearsed_failover_is_undone_from_the_common_prefix() {
     transact(&open, &["orders"], "open", None).unwrap();
     east.write("orders", &numbers(5..20));
 
+    west.run("topic create orders.set-aside -c retention.ms=60000");
+    west.run("topic alter orders --set thalweg.backup.enable=false");
+
     let plan = west.run("link follow east --dry-run");
     assert!(plan.contains("orders-0: only this cluster has 5 offsets from 5 on"), "{plan}");
     west.refuses("link follow east", "--force sets them aside");
@@ -72,6 +75,11 @@ fn a_rehearsed_failover_is_undone_from_the_common_prefix() {
     west.await_equal(&east, "orders", 0);
     assert_eq!(west.read("orders.set-aside", 0)[..4], numbers(100..104));
     assert_eq!(west.committed("rehearsal", "orders"), None);
+
+    let settings = west.run("config get topic orders.set-aside");
+    for wanted in [["retention.ms", "-1"], ["thalweg.backup.enable", "false"]] {
+        assert!(settings.lines().any(|line| line.split_whitespace().take(2).eq(wanted)), "{settings}");
+    }
 }
 
 #[test]

@@ -26,7 +26,8 @@ pub(super) type Copied = BTreeSet<(ProducerId, KafkaOffset)>;
 pub(super) async fn read(site: &impl Site, mirror: &str, partition: i32) -> Result<Copied> {
     let name = set_aside::name_for(mirror);
     let mut copied = Copied::new();
-    if site.image().topic(&name).is_none() {
+    // Topics with such long names can share one, whose headers do not tell them apart.
+    if site.image().topic(&name).is_none() || mirror.len() >= set_aside::STEM_BYTES_MAX {
         return Ok(copied);
     }
 

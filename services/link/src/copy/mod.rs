@@ -1,6 +1,7 @@
 //! A link's work on the partitions that this node leads and this thread copies. Each has one task, which is replaced
 //! when its job changes.
 
+mod aside;
 mod backlog;
 mod copied;
 mod cursor;

@@ -1,24 +1,20 @@
 //! Cuts a partition back, for a failover or a failback. The records that this costs go to a topic of their own first.
 
 use bytes::Bytes;
-use thalweg_messages::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage, set_aside};
-use thalweg_model::metadata::{ClusterLevel, Command, LinkChange};
+use thalweg_messages::link::{CutStep, End, Stage};
+use thalweg_model::metadata::{ClusterLevel, LinkChange};
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::TOPIC_NAME_LENGTH_MAX;
 use thalweg_protocol::records::{BatchBuilder, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
 use thalweg_raft_types::{Limit, Rewind};
 use thalweg_replica::orders::mirror::{Done, Order};
-use thalweg_service::cluster::Placing;
 use thalweg_service::cut::{Terms, survey};
 
-use super::Replica;
 use super::copied::{self, Copied, OFFSET_HEADER, PARTITION_HEADER, PRODUCER_HEADER};
 use super::scan::Scan;
+use super::{Replica, aside};
 use crate::{Error, Result, Site};
 
 const BATCH_BYTES: usize = 512 << 10;
-
-const _: () = assert!(set_aside::STEM_BYTES_MAX + SET_ASIDE_SUFFIX.len() == TOPIC_NAME_LENGTH_MAX);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Goal {
@@ -93,6 +89,8 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
 
 /// Precedes the emptying of an archive, whose new copy lacks all that the source has deleted by then.
 pub(super) async fn set_aside_all(site: &impl Site, replica: &Replica, offsets: (i64, i64)) -> Result<()> {
+    let (topic, partition) = (&*replica.topic, replica.index);
+    tracing::warn!(topic, partition, "a link sets all records of a partition aside, and copies it again");
     let scan = scan(site, replica, offsets, Scan::new(KafkaOffset::ZERO, false)).await?;
     set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await
 }
@@ -119,7 +117,7 @@ async fn set_aside_lost(
             let copies = copies(&read, scan, copied, replica.index, offset);
             let Copies { batches, rest_from } = copies.map_err(|error| Error::Unavailable(error.to_string()))?;
             for copy in batches {
-                site.append(&set_aside_topic(site, &replica.topic).await?, copy).await?;
+                site.append(&aside::prepare(site, &replica.topic).await?, copy).await?;
             }
             from = rest_from;
         }
@@ -207,33 +205,4 @@ fn copies(
         built.push(builder.build()?.freeze());
     }
     Ok(Copies { batches: built, rest_from: None })
-}
-
-/// Creates the topic if it is missing.
-async fn set_aside_topic(site: &impl Site, mirror: &str) -> Result<String> {
-    let name = set_aside::name_for(mirror);
-    let image = site.image();
-    if image.topic(&name).is_some() {
-        return Ok(name);
-    }
-    let factor = image.topic(mirror).and_then(|topic| topic.partitions.first()).map_or(1, |it| it.replication_factor());
-    let placing = Placing { topic: name.clone(), is_new: true, partitions: 1, replication_factor: factor };
-    let assignments = site.place(vec![placing]).await?.pop().ok_or(Error::Moved)?.map_err(Error::Unavailable)?;
-    let never = i64::MAX.to_string();
-    let configs = [
-        ("cleanup.policy", "delete"),
-        ("retention.ms", "-1"),
-        ("retention.bytes", "-1"),
-        ("max.message.bytes", "2147483647"),
-        ("message.timestamp.type", "CreateTime"),
-        ("message.timestamp.after.max.ms", &never),
-        ("message.timestamp.before.max.ms", &never),
-        ("thalweg.write.caching", "false"),
-    ];
-    let configs = configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    let create =
-        Command::CreateTopic { name: name.clone(), id: site.unique_id(), internal: false, assignments, configs };
-    // The leader of another partition may have created it.
-    site.submit(vec![create]).await.or_else(|error| site.image().topic(&name).map(drop).ok_or(error))?;
-    Ok(name)
 }

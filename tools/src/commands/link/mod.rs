@@ -107,7 +107,13 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Drill(Named { name }) => drill::run(global, name),
         Command::Resume(Selected { name, topics }) => {
             let request = LinkRequest::Resume { name: name.clone(), topics: topics.topics.clone() };
-            change(request, |topics| format!("resumed {topics}; the records that the source has deleted are skipped"))
+            change(request, |topics| {
+                format!(
+                    "resumed {topics}; the records that the source has deleted are skipped\n\
+                     a partition with an open transaction starts over; with `--ignore log-start`, its records move \
+                     to TOPIC.set-aside"
+                )
+            })
         }
         Command::Unfence(Topics { topics }) => {
             change(LinkRequest::Unfence { topics: topics.clone() }, |topics| format!("unfenced {topics}"))

@@ -18,7 +18,7 @@ pub fn is_local_setting(key: &str) -> bool {
     key.ends_with(".throttled.replicas") || PREFIXES.iter().any(|prefix| key.starts_with(prefix)) || KEYS.contains(&key)
 }
 
-/// The names that links may need for mirrors. A topic that a client's request creates automatically would take one.
+/// The names that links may need for mirrors and for set-aside records. A topic that a client's request creates automatically would take one.
 pub struct Reservations<'a> {
     image: &'a ClusterImage,
     links: Vec<(&'a Link, Selection)>,
@@ -32,6 +32,9 @@ impl<'a> Reservations<'a> {
     }
 
     pub fn has(&self, topic: &str) -> bool {
+        if topic.ends_with(SET_ASIDE_SUFFIX) {
+            return true;
+        }
         self.links.iter().any(|(link, selection)| {
             let name = topic.strip_prefix(&link.spec.prefix);
             let is_selected = name.is_some_and(|name| is_mirrorable(name) && selection.has(name));

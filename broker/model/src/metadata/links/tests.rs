@@ -280,6 +280,7 @@ fn a_promoted_topic_that_is_deleted_gets_no_mirror_until_it_is_readmitted() {
     restored.apply(add().into()).unwrap();
     assert!(restored.topic("t").is_none());
     assert!(!Reservations::of(&restored).has("t"), "its application may create it again");
+    assert!(Reservations::of(&restored).has("t.set-aside"), "it would get the default retention");
 
     restored.apply(LinkChange::Readmit { link: "east".to_owned(), topics: vec!["t".to_owned()] }.into()).unwrap();
     restored.apply(add().into()).unwrap();
