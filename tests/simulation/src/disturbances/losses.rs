@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use thalweg_cluster::controller::{self, GROUP};
-use thalweg_model::metadata::{Command, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
@@ -57,12 +57,21 @@ impl Run {
         self.end_faults();
 
         let (node, directory) = (self.machines[at].node.0, self.machines[at].directory);
+        self.recover_from(group, node, |image| image.brokers.get(&node).is_some_and(|it| it.directory_id == directory))
+    }
+
+    /// Runs `cluster recover --keep` once the metadata is ready for it, and waits for the fork.
+    pub(crate) fn recover_from(
+        &mut self,
+        group: GroupId,
+        node: i32,
+        is_ready: impl Fn(&ClusterImage) -> bool,
+    ) -> Verdict {
         self.until("the partition is not recovered", |run| {
             let image = run.model.image();
             let has_forked = image.partition_of_group(group).is_some_and(|info| !info.forks.is_empty());
-            let is_back = image.brokers.get(&node).is_some_and(|broker| broker.directory_id == directory);
             let has_begun = image.partition_of_group(group).is_some_and(|info| info.recovery.incarnation.0 > 0);
-            if let Some(core) = run.leader(GROUP).filter(|_| is_back && !has_begun) {
+            if let Some(core) = run.leader(GROUP).filter(|_| is_ready(&image) && !has_begun) {
                 let host = core.clone();
                 core.spawn(async move { _ = recovery::recover(&host, group, Some(node), RECOVERY_TIME_MAX).await });
             }

@@ -73,7 +73,10 @@ impl Fault {
         match self {
             Self::LeftDamaged => usual.opening(openings::dead_drive),
             Self::ForgottenLog => usual.opening(openings::election_after_a_lost_log),
-            Self::UnfollowedForks => usual.opening(openings::recovery_beneath_a_group),
+            Self::UnfollowedForks | Self::Storage(PlantedBug::UnnamedForks) => {
+                usual.opening(openings::recovery_beneath_a_group)
+            }
+            Self::Storage(PlantedBug::InheritedTransactions) => usual.opening(openings::recovery_in_a_transaction),
             Self::KeptLeaders => usual.opening(openings::full_leader),
             Self::LateWrites => usual.opening(openings::late_writes),
             Self::MajorityReceipts => usual.opening(openings::batch_in_one_follower),
@@ -95,11 +98,9 @@ impl Fault {
             Self::DiscardedLogs => {
                 usual.hazards(|hazards| hazards.corrupts).without(Feature::Caching).every(20, Run::corrupt)
             }
-            Self::IgnoredIncarnations
-            | Self::UnrestoredReplicas
-            | Self::Storage(
-                PlantedBug::InheritedTransactions | PlantedBug::UnnamedForks | PlantedBug::EmptiedQuarantine,
-            ) => usual.hazards(|hazards| hazards.loses_majorities && !hazards.loses_controller),
+            Self::IgnoredIncarnations | Self::UnrestoredReplicas | Self::Storage(PlantedBug::EmptiedQuarantine) => {
+                usual.hazards(|hazards| hazards.loses_majorities && !hazards.loses_controller)
+            }
             _ if self.needs_two_lines() => usual.hazards(|hazards| hazards.loses_controller),
             Self::LocalDeletes => usual.without(Feature::Compaction).every(50, |run, _| run.delete_records()),
             _ => usual,

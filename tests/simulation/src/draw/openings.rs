@@ -182,6 +182,25 @@ pub(super) fn recovery_beneath_a_group(run: &mut Run) -> Verdict {
     })
 }
 
+/// A partition with two replicas continues from one of them, in which a transaction is open.
+pub(super) fn recovery_in_a_transaction(run: &mut Run) -> Verdict {
+    let kept = HOSTS[0];
+    let mut subject = Subject::create(run, &[kept.0, HOSTS[HOST].0], Cleanup::Never.configs(SEGMENT_BYTES))?;
+    run.hazards.loses_majorities = true;
+    run.until("no transaction is open", |run| {
+        let log = run.leader(subject.group).and_then(|leader| leader.store.log(subject.group));
+        if log.is_some_and(|log| !log.borrow().open_transactions().is_empty()) {
+            return Ok(true);
+        }
+        subject.produce(run).map(|()| false)
+    })?;
+    run.calm_rounds(10)?;
+
+    run.machines[HOST].down_until = usize::MAX;
+    run.crash(HOST)?;
+    run.recover_from(subject.group, kept.0, |_| true)
+}
+
 pub(super) fn migration_without_room(run: &mut Run) -> Verdict {
     Subject::written(run, Cleanup::Never)?;
     for at in 0..HOSTS.len() {
