@@ -47,18 +47,20 @@ def members_of(api, group):
     return column(ok(api.get(f"{api.v3}/consumer-groups/{group}/consumers"))["data"], "consumer_id")
 
 
-@pytest.mark.parametrize("has_done", ["nothing", "a seek", "a poll"])
+@pytest.mark.parametrize("has_done", ["nothing", "a seek", "a poll", "a poll and an assignment"])
 def test_an_abandoned_instances_deletion_does_not_set_its_successor_back(api, kafka, three, has_done):
     with api.instance() as abandoned:
         abandoned.tell("assignments", partitions=place(three))
         if has_done == "a seek":
             abandoned.tell("positions", offsets=place(three, offset=1))
-        if has_done == "a poll":
+        if has_done.startswith("a poll"):
             assert abandoned.values(1, max_bytes=1) == [0]
 
         with api.instance(group=abandoned.group) as successor:
             successor.tell("assignments", partitions=place(three))
             successor.take(3)
+        if has_done == "a poll and an assignment":
+            abandoned.tell("assignments", partitions=place(three))
     assert kafka.committed(abandoned.group, three) == 3
 
 

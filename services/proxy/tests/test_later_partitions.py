@@ -29,6 +29,16 @@ def test_a_later_topic_comes_whole(api, topic, field):
         assert instance.values(1) == ["first"]
 
 
+def test_a_later_topic_comes_from_its_start_after_a_trim(api, nodes, topic):
+    later = f"{topic}-later"
+    api.fill(topic, ["old"])
+    with api.instance(settings=LATEST) as instance:
+        begin(instance, "subscription", topics=[topic, later])
+        api.fill(later, [0, 1, 2, 3])
+        nodes[0].thalweg(f"topic trim {later} --before 2")
+        assert instance.values(2) == [2, 3]
+
+
 def test_a_later_partition_comes_whole(api, nodes, topic):
     api.fill(topic, ["old"])
     with api.instance(settings=LATEST) as instance:

@@ -218,6 +218,20 @@ def test_a_body_that_follows_its_users_deletion_changes_nothing(nodes, keys, ali
     assert api.post(path, late_body(), {"Content-Type": media_type}).status_code == 401
 
 
+def test_a_deletion_reports_the_commit_that_failed_when_its_group_was_denied(nodes, alice, topic):
+    alice.fill(topic, [1])
+    group = unique()
+    path = f"/consumers/{group}/instances/denied"
+    ok(alice.post(f"/consumers/{group}", {"name": "denied", "format": "json", "auto.offset.reset": "earliest"}))
+    ok(alice.post(f"{path}/subscription", {"topics": [topic]}), 204)
+    eventually(lambda: ok(alice.get(f"{path}/records")))
+
+    nodes[0].thalweg(f"acl deny alice --group {group} --operation read")
+    # Meanwhile a heartbeat is refused, and the instance gives its partition up.
+    time.sleep(3)
+    assert refusal(alice.delete(path)) == 40301
+
+
 def test_an_instance_has_the_groups_of_its_latest_token(nodes, keys, alice, topic):
     alice.fill(topic, [1, 2])
     nodes[0].thalweg(f"acl grant Group:readers --topic {topic} --operation read")

@@ -14,7 +14,7 @@ use thalweg_messages::relay::NO_OFFSET;
 
 use super::instance::{Instance, Standing, State};
 use super::{Place, Positions, by_topic};
-use crate::error::{Code, Result};
+use crate::error::{Code, Error, Result};
 
 /// Offsets that no member subscribes to expire after `offsets.retention.minutes`, which is at least 1.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
@@ -25,6 +25,10 @@ pub(super) struct Commits {
     pub(super) known: Positions,
     /// The partitions whose positions the client has set.
     pub(super) sought: BTreeSet<Place>,
+    /// The positions that were not committed, because another consumer or an operator had committed meanwhile.
+    pub(super) overtaken: Positions,
+    /// Why the commit before the present rebalance has failed.
+    pub(super) failure: Option<Error>,
     renewed: Instant,
 }
 
@@ -39,7 +43,13 @@ pub(super) enum Cover {
 
 impl Commits {
     pub(super) fn new() -> Self {
-        Self { known: Positions::new(), sought: BTreeSet::new(), renewed: Instant::now() }
+        Self {
+            known: Positions::new(),
+            sought: BTreeSet::new(),
+            overtaken: Positions::new(),
+            failure: None,
+            renewed: Instant::now(),
+        }
     }
 }
 
@@ -122,6 +132,7 @@ impl State {
     fn progress(&self, cover: Cover) -> Positions {
         let mut positions = self.positions(cover);
         positions.retain(|place, position| self.has_advanced(place) && self.commits.known.get(place) != Some(position));
+        positions.retain(|place, position| self.commits.overtaken.get(place) != Some(position));
         positions
     }
 
@@ -195,7 +206,8 @@ impl State {
         let stored = committed_positions(&participant, &places).await?;
         let mut changed = stored.clone();
         changed.retain(|place, stored| self.commits.known.get(place).is_none_or(|known| known.offset != stored.offset));
-        positions.retain(|place, _| !changed.contains_key(place));
+        let overtaken = positions.extract_if(.., |place, _| changed.contains_key(place));
+        self.commits.overtaken.extend(overtaken.filter(|(place, _)| self.reader.has(place)));
         self.note_stored(changed);
 
         let commit_at = |(place, position): (&Place, &Position)| Commit {

@@ -159,6 +159,8 @@ impl Instance {
         }
         state.commits.sought.retain(is_kept);
         state.commits.known.retain(|place, _| is_kept(place));
+        state.commits.overtaken.retain(|place, _| state.reader.has(place));
+        state.commits.failure = None;
         state.note_stored(committed);
         Ok(())
     }
@@ -171,7 +173,9 @@ impl Instance {
 
     /// Until the member has joined again.
     pub(super) async fn stop_reading(&self, state: &mut State, standing: Standing) {
-        drop(self.commit_at_end(state, state.usual_cover()).await);
+        if let Err(error) = self.commit_at_end(state, state.usual_cover()).await {
+            state.commits.failure = Some(error);
+        }
         if matches!(state.standing, Standing::Settled(_) | Standing::Rebalancing) {
             state.standing = standing;
         }
@@ -186,7 +190,8 @@ impl Instance {
     pub(super) async fn release(&self, state: &mut State, cover: Cover) -> Result<()> {
         let is_joining = state.participant().is_err();
         let new = self.new_partitions(state);
-        let committed = self.commit_at_end(state, cover).await;
+        let earlier = state.commits.failure.take().map_or(Ok(()), Err);
+        let committed = self.commit_at_end(state, cover).await.and(earlier);
 
         drop(self.take_over(state, Vec::new(), Positions::new()));
         state.standing = Standing::Settled(Participant::new(self.access.client(), &self.group));
@@ -229,6 +234,7 @@ impl State {
             self.pages.forget_start(&place);
             self.commits.known.remove(&place);
             self.commits.sought.remove(&place);
+            self.commits.overtaken.remove(&place);
         }
     }
 

@@ -75,9 +75,10 @@ pub(crate) async fn get(call: &Call) -> Result<Reply> {
 fn require_subscribed_topics(call: &Call, state: &State) -> Result<()> {
     let Some(membership) = &state.membership else { return Ok(()) };
     match &membership.subscription.borrow().wanted {
-        Wanted::Topics(names) => {
-            names.iter().try_for_each(|name| call.require(Operation::Read, ResourceType::Topic, name))
-        }
+        Wanted::Topics(names) => names.iter().try_for_each(|name| {
+            call.require(Operation::Read, ResourceType::Topic, name)?;
+            call.require(Operation::Describe, ResourceType::Topic, name)
+        }),
         Wanted::Pattern(_) => Ok(()),
     }
 }

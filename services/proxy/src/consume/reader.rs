@@ -385,7 +385,12 @@ impl Reader {
         cursor.leader = None;
         match ErrorCode::from_code(code) {
             Some(ErrorCode::OffsetOutOfRange) => {
-                if !cursor.drop_epoch() && cursor.handle_out_of_range(&self.routing.config).is_err() {
+                // The offset 0 stands for the beginning of a new partition, whose log may start later.
+                let mut config = self.routing.config.clone();
+                if cursor.position().is_some_and(|position| position.offset == 0) {
+                    config.reset = config.reset.map(|_| Start::Beginning);
+                }
+                if !cursor.drop_epoch() && cursor.handle_out_of_range(&config).is_err() {
                     *slot = None;
                 }
                 self.routing.end_pause();
