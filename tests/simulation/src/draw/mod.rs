@@ -124,7 +124,7 @@ impl Draw {
         };
 
         self.limits.lower();
-        PlantedBug::plant(self.plot.remote_bug);
+        PlantedBug::plant(self.plot.remote_bug.or(self.fault.in_storage()));
         let verdict = catch_unwind(AssertUnwindSafe(scenario)).unwrap_or_else(|panic| Err(text_of(panic)));
         PlantedBug::plant(None);
         self.limits.restore(&mut seen);
