@@ -141,6 +141,25 @@ fn a_backup_of_mirrors_has_their_links_cut() {
 }
 
 #[test]
+fn a_standbys_cut_is_partial_while_its_link_holds_a_topic_back() {
+    let dir = scratch_dir();
+    let (_source_node, source) = one_with(crate::links::options());
+    let (mut node, standby) = one_with(in_dir(dir.path()));
+    source.run("topic create orders results");
+    standby.mirror(&source);
+    standby.await_cut();
+
+    node.stop();
+    source.write("results", &["deleted", "kept"].map(String::from));
+    source.run("topic trim results --before 1");
+    source.write("orders", &["order".to_owned()]);
+    source.commit("billing", "orders", 1);
+    node.restart();
+    becomes(Some(1), || standby.committed("billing", "orders"));
+    node.await_metric(STALE_PARTITIONS, 1);
+}
+
+#[test]
 #[ignore = "long form: .ci/full remote"]
 fn a_backup_waits_for_a_links_first_cut() {
     let dir = scratch_dir();

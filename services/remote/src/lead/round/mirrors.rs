@@ -103,9 +103,14 @@ fn has_all_records(draft: &Draft, link: &Link, cut: &Cut) -> bool {
 fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
     let image = draft.image.clone();
     let covers = Covers::new(cut, link);
+    let newest_ms = mirrors(&image, link).filter_map(|(topic, _)| Some(covers.of(topic)?.as_of_ms)).max();
+    // At the end of a chain, the dates of healthy topics differ too.
+    let held_before_ms =
+        if cut.link_marks.is_empty() { Some(cut.taken_ms) } else { newest_ms.map(|ms| ms - CUT_AGE_MAX_MS) };
+
     for (topic, mirror) in mirrors(&image, link) {
-        // A failover keeps all of a mirror whose source is deleted.
-        let Some(cover) = covers.of(topic).filter(|cover| cover.kind != CutKind::Deleted) else { continue };
+        let Some(cover) = covers.of(topic) else { continue };
+        let is_held = Some(cover.as_of_ms) < held_before_ms;
         let is_old = draft.taken_ms - cover.as_of_ms > CUT_AGE_MAX_MS;
 
         for (index, info) in topic.partitions.iter().enumerate() {
@@ -116,9 +121,15 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
             }
 
             let source = cover.bounds(index);
-            if is_old && wanted.bounds.end.offset > source.end.offset {
+            // A failover keeps all of a mirror whose source is deleted.
+            let keeps_all = cover.kind == CutKind::Deleted;
+            // Beside a held topic, groups may have gone on whose results it lacks.
+            if is_held || (is_old && !keeps_all && wanted.bounds.end.offset > source.end.offset) {
                 let reason = format!("no later cut of the link `{}` has arrived", link.spec.name);
                 wanted.stale = Some(Stale { as_of_ms: Some(cover.as_of_ms), reason });
+            }
+            if keeps_all {
+                continue;
             }
 
             let followed_start = if mirror.follows_start { source.start } else { 0 };
