@@ -296,6 +296,14 @@ fn no_follow_in_a_chain_makes_a_second_writer_or_a_circle() {
 
 /// The source may have been restored, and owe a gap that only its own metadata knows of.
 #[test]
+fn the_first_schema_id_skips_after_a_failover() {
+    let ((_east, east), (node, west)) = (one(), one_with(options().with_registry()));
+    mirrored(&east, &west);
+    west.run("link failover east --accept live-source");
+    assert!(register(&node, "orders-value", &record("Order", "")) > 100_000);
+}
+
+#[test]
 fn schema_ids_skip_once_after_a_planned_promotion() {
     let start = || one_with(options().with_registry());
     let ((source, east), (node, west)) = (start(), start());

@@ -126,13 +126,17 @@ impl Store {
 
     /// `None` unless the snapshot ends where another history may have gone on.
     pub(crate) fn id_gap(&self, snapshot: &Snapshot) -> Option<IdGap> {
-        let topic = self.topic()?;
-        let ends_at_fork = last_fork(&topic).is_some_and(|fork| fork.kept_end.0 == snapshot.end);
+        let ends_at_fork = |topic: &Topic| last_fork(topic).is_some_and(|fork| fork.kept_end.0 == snapshot.end);
         // A planned promotion is no fork, but the source may have forked without a change since.
-        let ends_at_switch = topic.succession.copy_end == Some(snapshot.end);
+        let ends_at_switch = |topic: &Topic| topic.succession.copy_end == Some(snapshot.end);
+        let has_forked = self.topic().is_some_and(|topic| ends_at_fork(&topic) || ends_at_switch(&topic));
+
+        // The other history may have registered its first schema after the cut.
+        let image = self.broker.host().image();
+        let lacks_first = snapshot.end == 0 && image.last_fork() != ForkNumber::NONE;
 
         let date = TimestampMs(self.broker.host().date_ms());
-        (ends_at_fork || ends_at_switch).then(|| IdGap::new(date, Uuid::new_v4().as_fields().0))
+        (has_forked || lacks_first).then(|| IdGap::new(date, Uuid::new_v4().as_fields().0))
     }
 
     /// The number of the topic's last fork.
