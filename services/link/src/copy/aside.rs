@@ -30,8 +30,10 @@ pub(super) async fn prepare(site: &impl Site, mirror: &str) -> Result<String> {
         return Ok(name);
     }
 
-    let tiering = mirror.configs.iter().filter(|(key, _)| TIERING_PREFIXES.iter().any(|it| key.starts_with(it)));
-    configs.extend(tiering.map(|(key, value)| (key.clone(), value.clone())));
+    if !site.settings().topic_config(&mirror.configs).remote_copy_disable {
+        let tiering = mirror.configs.iter().filter(|(key, _)| TIERING_PREFIXES.iter().any(|it| key.starts_with(it)));
+        configs.extend(tiering.map(|(key, value)| (key.clone(), value.clone())));
+    }
     let factor = mirror.partitions.first().map_or(1, |it| it.replication_factor());
     let placing = Placing { topic: name.clone(), is_new: true, partitions: 1, replication_factor: factor };
     let assignments = site.place(vec![placing]).await?.pop().ok_or(Error::Moved)?.map_err(Error::Unavailable)?;
