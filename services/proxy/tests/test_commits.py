@@ -73,6 +73,17 @@ def test_a_set_position_is_committed_once_the_partition_was_read(api, kafka, thr
     assert kafka.committed(instance.group, three) == stored
 
 
+def test_a_deletion_reports_a_commit_that_the_groups_members_refuse(api, three):
+    group = unique()
+    path = f"/consumers/{group}/instances/assigned"
+    ok(api.post(f"/consumers/{group}", {"name": "assigned", "format": "json", "auto.offset.reset": "earliest"}))
+    ok(api.post(f"{path}/assignments", {"partitions": place(three)}), 204)
+    eventually(lambda: ok(api.get(f"{path}/records")))
+    with api.instance(api.new_topic(), group=group) as member:
+        ok(member.poll())
+        assert api.delete(path).status_code == 409
+
+
 def test_a_commit_without_a_body_stores_a_set_position_and_no_other(api, kafka, three):
     with api.instance(settings=MANUAL_COMMITS) as instance:
         instance.tell("assignments", partitions=place(three))

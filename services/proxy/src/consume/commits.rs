@@ -89,7 +89,7 @@ impl Instance {
             "the proxy cannot commit, so records will be read again"
         );
         // In a rebalance, clients must expect that.
-        if error.code == Code::WrongState {
+        if error.code == Code::WrongState && state.membership.is_some() {
             return Ok(());
         }
         Err(error.within(
@@ -191,6 +191,7 @@ impl State {
     async fn commit(&mut self, positions: Positions) -> Result<()> {
         let commit_at = |(place, position): (&Place, &Position)| Commit::new(&place.topic, place.partition, *position);
         self.participant()?.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
+        self.commits.overtaken.retain(|place, _| !positions.contains_key(place));
         self.note_stored(positions);
         Ok(())
     }
