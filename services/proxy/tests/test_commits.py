@@ -6,7 +6,7 @@ import time
 import pytest
 from confluent_kafka import TopicPartition
 
-from api import MANUAL_COMMITS, column, ok, page_of, place, refusal, unique
+from api import LATEST, MANUAL_COMMITS, column, ok, page_of, place, refusal, unique
 from nodes import single
 from waiting import PATIENCE_SECONDS, eventually
 
@@ -82,6 +82,18 @@ def test_a_deletion_reports_a_commit_that_the_groups_members_refuse(api, three):
     with api.instance(api.new_topic(), group=group) as member:
         ok(member.poll())
         assert api.delete(path).status_code == 409
+
+
+def test_a_commit_after_a_reset_is_not_undone(node, api, kafka, three):
+    with api.instance(settings=MANUAL_COMMITS | LATEST) as instance:
+        instance.commit({"offsets": place(three, offset=0)})
+        node.thalweg(f"topic trim {three} --before 2")
+        instance.tell("assignments", partitions=place(three))
+        assert ok(instance.poll(timeout=2000)) == []
+        api.fill(three, [3, 4])
+        assert instance.values(2) == [3, 4]
+        instance.commit()
+        assert kafka.committed(instance.group, three) == 5
 
 
 def test_a_commit_without_a_body_stores_a_set_position_and_no_other(api, kafka, three):

@@ -128,6 +128,7 @@ def test_a_deleted_topics_position_is_not_committed_for_its_successor(api, kafka
         instance.take(2)
         ok(api.delete(f"{api.v3}/topics/{topic}"), 204)
         api.fill(api.new_topic(name=topic), [3, 4, 5])
+        assert api.post(f"{instance.path}/offsets", {"offsets": place(topic, offset=1)}).status_code == 409
     assert kafka.committed(instance.group, topic) == 0
 
 

@@ -27,6 +27,8 @@ pub(super) struct Commits {
     pub(super) sought: BTreeSet<Place>,
     /// The positions that were not committed, because another consumer or an operator had committed meanwhile.
     pub(super) overtaken: Positions,
+    /// The partitions whose topics were deleted while the instance had them.
+    pub(super) deleted: BTreeSet<Place>,
     /// Why the commit before the present rebalance has failed.
     pub(super) failure: Option<Error>,
     renewed: Instant,
@@ -47,6 +49,7 @@ impl Commits {
             known: Positions::new(),
             sought: BTreeSet::new(),
             overtaken: Positions::new(),
+            deleted: BTreeSet::new(),
             failure: None,
             renewed: Instant::now(),
         }
@@ -164,6 +167,15 @@ impl State {
         self.commits.sought.iter().filter(lacks_offset).find(|place| place.find_in(&image).is_some())
     }
 
+    /// Refuses the offsets of a deleted topic, which would skip records in a later one of its name.
+    pub(super) fn check_given(&self, commits: &[Commit]) -> Result<()> {
+        let is_outdated = |place: &Place| {
+            self.commits.deleted.contains(place) && !self.has_advanced(place) && !self.commits.sought.contains(place)
+        };
+        let Some(Place { topic, .. }) = commits.iter().map(place_of).find(is_outdated) else { return Ok(()) };
+        Err(Code::WrongState.because(format_args!("The topic {topic} was deleted after these records were read.")))
+    }
+
     /// For a client's commit of offsets. No record up to a position has a later epoch than the position.
     pub(super) async fn commit_given(&mut self, mut commits: Vec<Commit>) -> Result<()> {
         for commit in &mut commits {
@@ -172,7 +184,7 @@ impl State {
             commit.position.epoch = later.and_then(|position| position.epoch);
         }
         self.participant()?.commit(&commits).await?;
-        self.note_stored(positions_of(&commits));
+        self.note_committed(positions_of(&commits));
         Ok(())
     }
 
@@ -191,9 +203,17 @@ impl State {
     async fn commit(&mut self, positions: Positions) -> Result<()> {
         let commit_at = |(place, position): (&Place, &Position)| Commit::new(&place.topic, place.partition, *position);
         self.participant()?.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
-        self.commits.overtaken.retain(|place, _| !positions.contains_key(place));
-        self.note_stored(positions);
+        self.note_committed(positions);
         Ok(())
+    }
+
+    /// These positions replace the starts that were still to be committed.
+    fn note_committed(&mut self, positions: Positions) {
+        for place in positions.keys() {
+            self.commits.overtaken.remove(place);
+            self.reader.forget_reset(place);
+        }
+        self.note_stored(positions);
     }
 
     /// Leaves out the partitions in which an operator or another consumer has committed meanwhile. The commit's

@@ -160,6 +160,10 @@ impl Instance {
         state.commits.sought.retain(is_kept);
         state.commits.known.retain(|place, _| is_kept(place));
         state.commits.overtaken.retain(|place, _| state.reader.has(place));
+        if state.membership.is_none() {
+            // A member loses a deleted topic's partitions, and gets them again with the next topic of that name.
+            state.commits.deleted.retain(|place| state.reader.has(place));
+        }
         state.commits.failure = None;
         state.note_stored(committed);
         Ok(())
@@ -235,6 +239,7 @@ impl State {
             self.commits.known.remove(&place);
             self.commits.sought.remove(&place);
             self.commits.overtaken.remove(&place);
+            self.commits.deleted.insert(place);
         }
     }
 
@@ -286,6 +291,7 @@ impl State {
 
     /// `received` is the last page that has reached the client, if it says so. A lost page is read again.
     pub(super) fn begin_poll(&mut self, received: Option<u64>) -> Result<()> {
+        self.commits.deleted.clear();
         for (place, position) in self.pages.settle(received)? {
             self.reader.resume(&place, position);
         }

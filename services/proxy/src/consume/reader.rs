@@ -184,6 +184,10 @@ impl Reader {
         self.routing.resets.contains_key(place)
     }
 
+    pub(super) fn forget_reset(&mut self, place: &Place) {
+        self.routing.resets.remove(place);
+    }
+
     fn start_over(&mut self) {
         self.lanes.clear();
         self.starved.clear();

@@ -168,11 +168,16 @@ pub(crate) async fn assign(call: &Call) -> Result<Reply> {
 
     instance.move_horizon(&state);
     let cover = state.usual_cover();
-    drop(instance.commit_at_end(&mut state, cover).await);
+    let kept: BTreeSet<_> = places.iter().collect();
+    let gives_up = state.reader.places().any(|place| !kept.contains(place));
+    let stored = instance.commit_at_end(&mut state, cover).await;
     let mut committed = retrying(async || committed_positions(&state.participant()?, &places).await).await?;
     committed.retain(|place, _| !state.reader.has(place));
     instance.take_over(&mut state, places, committed)?;
     instance.fix_starts(&mut state).await;
+    if gives_up {
+        stored?;
+    }
     Ok(Reply::empty(204))
 }
 
@@ -279,6 +284,7 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
 
     let attempt = async || {
         let mut state = instance.lock().await?;
+        state.check_given(given.as_deref().unwrap_or_default())?;
         let outcome = match &given {
             Some(commits) => state.commit_given(commits.clone()).await,
             None => state.commit_delivered().await,
