@@ -104,9 +104,9 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
     let image = draft.image.clone();
     let covers = Covers::new(cut, link);
     let newest_ms = mirrors(&image, link).filter_map(|(topic, _)| Some(covers.of(topic)?.as_of_ms)).max();
-    // At the end of a chain, the dates of healthy topics differ too.
-    let held_before_ms =
-        if cut.link_marks.is_empty() { Some(cut.taken_ms) } else { newest_ms.map(|ms| ms - CUT_AGE_MAX_MS) };
+    // At the end of a chain, the dates of healthy topics differ too. A promoted link of the source is no chain.
+    let is_chain = cut.link_marks.values().any(|mark| !mark.is_final);
+    let held_before_ms = if is_chain { newest_ms.map(|ms| ms - CUT_AGE_MAX_MS) } else { Some(cut.taken_ms) };
 
     for (topic, mirror) in mirrors(&image, link) {
         let Some(cover) = covers.of(topic) else { continue };
