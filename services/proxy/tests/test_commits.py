@@ -96,6 +96,12 @@ def test_a_commit_after_a_reset_is_not_undone(node, api, kafka, three):
         assert kafka.committed(instance.group, three) == 5
 
 
+def test_long_metadata_is_refused(api, three):
+    with api.instance() as instance:
+        offsets = place(three, offset=0, metadata="x" * 40_000)
+        assert api.post(f"{instance.path}/offsets", {"offsets": offsets}).status_code == 413
+
+
 def test_a_commit_without_a_body_stores_a_set_position_and_no_other(api, kafka, three):
     with api.instance(settings=MANUAL_COMMITS) as instance:
         instance.tell("assignments", partitions=place(three))

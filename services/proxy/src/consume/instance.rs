@@ -160,10 +160,6 @@ impl Instance {
         state.commits.sought.retain(is_kept);
         state.commits.known.retain(|place, _| is_kept(place));
         state.commits.overtaken.retain(|place, _| state.reader.has(place));
-        if state.membership.is_none() {
-            // A member loses a deleted topic's partitions, and gets them again with the next topic of that name.
-            state.commits.deleted.retain(|place| state.reader.has(place));
-        }
         state.commits.failure = None;
         state.note_stored(committed);
         Ok(())

@@ -264,6 +264,10 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
     let read = |entry: Entry| -> Result<Commit> {
         let partition = entry.place()?.partition;
         let position = Position { offset: entry.offset_from(-1)? + 1, epoch: None };
+        // The protocol's strings are no longer. The coordinator applies its own, lower limit.
+        if entry.metadata.as_ref().is_some_and(|text| i16::try_from(text.len()).is_err()) {
+            return Err(Code::TooLarge.because("An offset's metadata exceeds offset.metadata.max.bytes."));
+        }
         Ok(Commit {
             topic: entry.topic,
             partition,
