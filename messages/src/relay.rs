@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 /// The tag of a partition's condition in OffsetCommit: the stored offset (int64) that it may replace. The coordinator
 /// leaves out a partition that has another one, and reports no error for it.
 pub const EXPECTED_OFFSET_TAG: i32 = 10_000;
+/// The tag of the id (16 bytes) that a partition's topic must have in OffsetCommit. Another gives UNKNOWN_TOPIC_ID.
+pub const EXPECTED_TOPIC_TAG: i32 = 10_001;
 
 /// The expected offset of a partition without a commit.
 pub const NO_OFFSET: i64 = -1;

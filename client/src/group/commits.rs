@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_messages::relay::EXPECTED_OFFSET_TAG;
+use thalweg_messages::relay::{EXPECTED_OFFSET_TAG, EXPECTED_TOPIC_TAG};
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse};
+use uuid::Uuid;
 
 use super::Partitions;
 use crate::fetch::Position;
@@ -23,18 +24,20 @@ pub struct Commit {
     pub metadata: String,
     /// Thalweg stores the commit only in place of this offset, or of none if it is -1.
     pub replaces: Option<i64>,
+    /// Thalweg refuses the commit if the topic of that name is another one.
+    pub topic_id: Option<Uuid>,
 }
 
 impl Commit {
     pub fn new(topic: &str, partition: i32, position: Position) -> Self {
-        Self { topic: topic.to_owned(), partition, position, metadata: String::new(), replaces: None }
+        Self { topic: topic.to_owned(), partition, position, metadata: String::new(), replaces: None, topic_id: None }
     }
 }
 
 /// Without the group and the member.
 pub(super) fn commit_request(commits: &[Commit]) -> OffsetCommitRequest {
     let mut by_topic = BTreeMap::<&str, Vec<_>>::new();
-    for Commit { topic, partition, position, metadata, replaces } in commits {
+    for Commit { topic, partition, position, metadata, replaces, topic_id } in commits {
         let mut entry = OffsetCommitRequestPartition::default()
             .with_partition_index(*partition)
             .with_committed_offset(position.offset)
@@ -42,6 +45,9 @@ pub(super) fn commit_request(commits: &[Commit]) -> OffsetCommitRequest {
             .with_committed_metadata(Some(text(metadata)));
         if let Some(offset) = replaces {
             entry.unknown_tagged_fields.insert(EXPECTED_OFFSET_TAG, offset.to_be_bytes().to_vec().into());
+        }
+        if let Some(id) = topic_id {
+            entry.unknown_tagged_fields.insert(EXPECTED_TOPIC_TAG, id.as_bytes().to_vec().into());
         }
         by_topic.entry(topic).or_default().push(entry);
     }
@@ -84,6 +90,7 @@ pub(super) fn fetched(response: &OffsetFetchResponse) -> Vec<Commit> {
             position: Position { offset: found.committed_offset, epoch: known(found.committed_leader_epoch) },
             metadata: found.metadata.as_deref().unwrap_or_default().to_owned(),
             replaces: None,
+            topic_id: None,
         }));
     }
     commits

@@ -181,6 +181,7 @@ impl State {
         for commit in &mut commits {
             let position = self.reader.cursor(&place_of(commit)).and_then(Cursor::position);
             let later = position.filter(|position| position.offset >= commit.position.offset);
+            commit.topic_id = self.reader.topic_id(&commit.topic);
             commit.position.epoch = later.and_then(|position| position.epoch);
         }
         self.participant()?.commit(&commits).await?;
@@ -200,8 +201,13 @@ impl State {
         Ok(())
     }
 
+    /// This node may not know yet that the topic was deleted and created again.
+    fn commit_at(&self, place: &Place, position: Position) -> Commit {
+        Commit { topic_id: self.reader.topic_id(&place.topic), ..Commit::new(&place.topic, place.partition, position) }
+    }
+
     async fn commit(&mut self, positions: Positions) -> Result<()> {
-        let commit_at = |(place, position): (&Place, &Position)| Commit::new(&place.topic, place.partition, *position);
+        let commit_at = |(place, position): (&Place, &Position)| self.commit_at(place, *position);
         self.participant()?.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
         self.note_committed(positions);
         Ok(())
@@ -233,7 +239,7 @@ impl State {
 
         let commit_at = |(place, position): (&Place, &Position)| Commit {
             replaces: Some(stored.get(place).map_or(NO_OFFSET, |stored| stored.offset)),
-            ..Commit::new(&place.topic, place.partition, *position)
+            ..self.commit_at(place, *position)
         };
         participant.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
         self.note_stored(positions);

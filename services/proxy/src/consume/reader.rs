@@ -184,6 +184,10 @@ impl Reader {
         self.routing.resets.contains_key(place)
     }
 
+    pub(super) fn topic_id(&self, topic: &str) -> Option<uuid::Uuid> {
+        self.routing.id_of(topic)
+    }
+
     pub(super) fn forget_reset(&mut self, place: &Place) {
         self.routing.resets.remove(place);
     }

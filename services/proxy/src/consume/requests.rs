@@ -274,6 +274,7 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
             position,
             metadata: entry.metadata.unwrap_or_default(),
             replaces: None,
+            topic_id: None,
         })
     };
     let given = call

@@ -10,6 +10,7 @@
 //! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
 
 use thalweg_coordinator::group::{own_forks, wire};
+use thalweg_messages::relay::EXPECTED_TOPIC_TAG;
 use thalweg_model::metadata::{ClusterImage, ForkNumber};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
@@ -88,20 +89,22 @@ async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitR
 
     let mut request = asked.clone();
     let mut refused = Refusals::new();
+    let image = context.core.image();
     for (position, topic) in request.topics.iter_mut().enumerate() {
         let found = groups::find_committed(context, &topic.name);
+        // The id is stored with the offset, so that a recreated topic of the same name does not inherit it.
+        let id = image.topic(topic.name.0.as_str()).map(|found| found.id).unwrap_or_default();
+        topic.topic_id = id;
         topic.partitions.retain(|partition| {
+            let expected = partition.unknown_tagged_fields.get(&EXPECTED_TOPIC_TAG);
+            let is_other = expected.is_some_and(|expected| expected[..] != id.as_bytes()[..]);
             let code = split::group_of(&found, partition.partition_index).err();
+            let code = code.or_else(|| is_other.then_some(ErrorCode::UnknownTopicId));
             refused.extend(code.map(|code| ((position, partition.partition_index), code)));
             code.is_none()
         });
     }
     request.topics.retain(|topic| !topic.partitions.is_empty());
-    let image = context.core.image();
-    for topic in &mut request.topics {
-        // The id is stored with the offset, so that a recreated topic of the same name does not inherit it.
-        topic.topic_id = image.topic(topic.name.0.as_str()).map(|found| found.id).unwrap_or_default();
-    }
     if request.generation_id_or_member_epoch < 0 && image.last_fork() != ForkNumber::NONE {
         lower_beyond_ends(context, &image, &mut request).await;
     }
