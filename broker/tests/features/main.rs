@@ -10,6 +10,7 @@ mod answers;
 mod archived;
 mod cluster;
 mod compaction;
+mod conditional_commits;
 mod console;
 mod deposed;
 mod expected;
