@@ -86,12 +86,18 @@ impl<H: ReplicaHost> Leading<'_, H> {
         self.host.within(COMMIT_TIME_MAX, committed).await.unwrap_or_else(late)
     }
 
-    fn position(partition: &Partition) -> Position {
+    fn end(partition: &Partition) -> End {
         let log = partition.log.borrow();
         let end = log.committed_offset();
+        End { offset: end.0, stable: log.last_stable_offset().min(end).0 }
+    }
+
+    /// It may visit every segment.
+    fn position(partition: &Partition) -> Position {
+        let log = partition.log.borrow();
         Position {
             log_start: log.log_start_offset().0,
-            end: End { offset: end.0, stable: log.last_stable_offset().min(end).0 },
+            end: Self::end(partition),
             last: None,
             is_compacted: partition.config.cleanup_policy.compact,
             compacted_end: log.compactable_up_to().0,
@@ -194,7 +200,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
             log_start::propose(self.host, self.group, start).map_err(|_| OrderError::Moved)?;
         }
         self.commit().await?;
-        self.with(|_| true, |partition| Ok(Self::position(partition).end))
+        self.with(|_| true, |partition| Ok(Self::end(partition)))
     }
 
     async fn abort_within(&self, gap: Range<i64>) -> Result<Position> {
