@@ -207,8 +207,8 @@ impl State {
     }
 
     async fn commit(&mut self, positions: Positions) -> Result<()> {
-        let commit_at = |(place, position): (&Place, &Position)| self.commit_at(place, *position);
-        self.participant()?.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
+        let commits: Vec<_> = positions.iter().map(|(place, position)| self.commit_at(place, *position)).collect();
+        self.participant()?.commit(&commits).await?;
         self.note_committed(positions);
         Ok(())
     }

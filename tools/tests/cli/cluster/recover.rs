@@ -176,7 +176,9 @@ fn an_offered_entry_that_starts_after_offset_0_replaces_an_empty_replica() {
         std::fs::write(dir.join("00000000000000000008.log"), builder.build().unwrap()).unwrap();
         dir.display().to_string()
     };
-    let (older, later, node) = (plant("1", -1), plant("2", 50), left.to_string());
+    let older = plant("1", -1);
+    let later = plant("2", 50);
+    let node = left.to_string();
     assert!(run(&["quarantine", "offer", &older, "--node", &node]).failed().contains("would keep this node's replica"));
     let offered = run(&["quarantine", "offer", &later, "--node", &node, "--json"]).json();
     assert_eq!(offered["offered"], json!(quarantine.join("offered/pair-0")));
