@@ -128,6 +128,10 @@ pub const SHARD_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub const CONTROLLER_SEARCH_TIME_MAX: Duration = Duration::from_secs(15);
 pub const CONTROLLER_SEARCH_INTERVAL: Duration = Duration::from_millis(50);
 
+/// How long a creation waits for the nodes to apply the deletion of an earlier topic of its name. It exceeds the time
+/// in which a silent node's partitions get other leaders.
+pub const DELETION_SPREAD_TIME_MAX: Duration = Duration::from_secs(3);
+
 /// Interval between a node's pulses.
 pub const PEER_PULSE_INTERVAL: Duration = Duration::from_millis(100);
 /// Time without a pulse after which a peer is considered dead. Its partitions must fail over within 1 s. A false
@@ -401,6 +405,7 @@ const _: () = {
     assert!(TELEMETRY_SERIES_PER_CLIENT_MAX < TELEMETRY_SERIES_MAX);
     assert!(IDLE_READ_BYTES <= READ_BUFFER_BYTES);
     assert!(PEER_SILENCE_MAX.as_millis() >= 3 * PEER_PULSE_INTERVAL.as_millis());
+    assert!(DELETION_SPREAD_TIME_MAX.as_millis() + 2 * PEER_SILENCE_MAX.as_millis() < PEER_ANSWER_TIME_MAX.as_millis());
     assert!(VOTER_TIME_MAX.as_millis() < PEER_ANSWER_TIME_MAX.as_millis());
     assert!(ELECTION_TIME_MAX.as_millis() < PEER_ANSWER_TIME_MAX.as_millis());
     assert!(PEER_LANE_UNCONNECTED_MAX_BYTES < PEER_LANE_MAX_BYTES);

@@ -70,7 +70,7 @@ impl From<ControllerError> for Refused {
             ControllerError::NotController => ErrorCode::NotController,
             ControllerError::Exceeded(_) => ErrorCode::PolicyViolation,
             ControllerError::Unheard | ControllerError::Interrupted { .. } => ErrorCode::RequestTimedOut,
-            ControllerError::TimedOut(_) => ErrorCode::RequestTimedOut,
+            ControllerError::TimedOut(_) | ControllerError::Lagging(_) => ErrorCode::RequestTimedOut,
             ControllerError::Unwritable(_) => ErrorCode::KafkaStorageError,
             ControllerError::Stopping(_) => ErrorCode::BrokerNotAvailable,
         };

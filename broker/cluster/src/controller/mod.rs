@@ -3,6 +3,7 @@
 //! It runs on the first core, with group 0. Other cores reach it through the mesh.
 
 mod capacity;
+pub mod deletions;
 mod host;
 pub mod log;
 pub mod propose;
@@ -43,6 +44,7 @@ type Applied = Result<Outcome, Rejection>;
 pub struct Controller {
     image: RefCell<ClusterImage>,
     capacity: capacity::Capacity,
+    deletions: deletions::Deletions,
     /// The offset after the last applied batch; `None` until the log is loaded.
     applied: Cell<Option<KafkaOffset>>,
     waiting: RefCell<BTreeMap<RaftIndex, (Term, oneshot::Sender<Applied>)>>,
@@ -80,6 +82,7 @@ impl Controller {
             me: (node, known),
             image: RefCell::default(),
             capacity: capacity::Capacity::default(),
+            deletions: deletions::Deletions::default(),
             applied: Cell::new(None),
             waiting: RefCell::default(),
             watched: RefCell::default(),
@@ -140,7 +143,11 @@ impl Controller {
                 self.added.borrow_mut().push(*id);
             }
             self.capacity.add(self.image.borrow().growth_bytes(&command));
+            let deleted = self.image.borrow().deleted_names(&command);
             let outcome = self.image.borrow_mut().apply(command);
+            for name in deleted {
+                self.deletions.note(&name, self.image.borrow().version);
+            }
             if let Some((index, term)) = position {
                 self.answer(index, term, outcome);
             }
@@ -148,6 +155,12 @@ impl Controller {
         self.unsaved_bytes.set(self.unsaved_bytes.get() + batch.len() as u64);
         self.changed.raise();
         Ok(next)
+    }
+
+    /// Continues from another image, such as a snapshot's. Returns the one that was applied.
+    fn replace_image(&self, image: ClusterImage) -> ClusterImage {
+        self.deletions.reset(image.version);
+        self.image.replace(image)
     }
 
     /// Fails the pending proposals. The next leader determines whether they commit.

@@ -32,6 +32,10 @@ pub enum ControllerError {
     Exceeded(#[from] Excess),
     #[error("only the first {applied} commands are known to be applied: {cause}")]
     Interrupted { applied: usize, cause: Box<ControllerError> },
+    #[error(
+        "node {0} lags behind the metadata, and may take the name for a deleted topic: try again, or stop that node"
+    )]
+    Lagging(NodeId),
     #[error("this node is not the controller")]
     NotController,
     #[error("the controller did not respond; the change may or may not have been applied")]
@@ -140,6 +144,7 @@ async fn propose_or_forward(
 ) -> Result<(Vec<Applied>, u64), ControllerError> {
     let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
     let mut may_be_applied = false;
+    let mut refusal = ControllerError::NotController;
     // The commands were derived from metadata that a recovery may have lost.
     while host.generations().own() == generation {
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
@@ -154,7 +159,7 @@ async fn propose_or_forward(
                 return Ok((repeated.collect(), version));
             }
             Err(ControllerError::Unheard) => may_be_applied = true,
-            Err(ControllerError::NotController) => {}
+            Err(passing @ (ControllerError::NotController | ControllerError::Lagging(_))) => refusal = passing,
             // The earlier attempt may have taken the last room itself.
             Err(ControllerError::Exceeded(_)) if may_be_applied => break,
             other => return other,
@@ -164,7 +169,7 @@ async fn propose_or_forward(
             break;
         }
     }
-    Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController })
+    Err(if may_be_applied { ControllerError::Unheard } else { refusal })
 }
 
 /// Forwards commands to the controller's leader.
@@ -177,6 +182,7 @@ async fn forward_commands(
         Ok(Reply::Proposed(outcomes, version)) => Ok((outcomes, version)),
         Ok(Reply::NotController) => Err(ControllerError::NotController),
         Ok(Reply::Exceeded(excess)) => Err(excess.into()),
+        Ok(Reply::Lagging(node)) => Err(ControllerError::Lagging(NodeId(node))),
         Ok(Reply::Refused(why)) => Err(ControllerError::Unwritable(why)),
         // The request had no effect, so a retry is safe.
         Err(AskError::Unreached(_) | AskError::Refused(_) | AskError::Busy) => Err(ControllerError::NotController),
@@ -192,6 +198,7 @@ pub async fn propose_commands(
     secrets::prepare(host, &mut commands).await;
     let controller = host.metadata_controller().ok_or(ControllerError::NotController)?;
     let _reservation = controller.reserve(host, &commands).await?;
+    controller.await_deletions(host, &commands).await?;
     if !recovery::may_propose(host, &commands) || !gate::admits(controller.level(), &commands) {
         return Err(ControllerError::NotController);
     }

@@ -38,6 +38,8 @@ pub enum Question {
     Join(Joining),
     /// Apply these commands. Sent to the controller's leader.
     Propose(#[serde(deserialize_with = "json::commands")] Vec<Command>),
+    /// Check that all cores have applied this version of the metadata. Requires cluster level 7.
+    Settled(u64),
     /// Announce the current leaders of these partitions.
     Leaders(Vec<LeaderNotice>),
     Vouch(Vouching),
@@ -104,6 +106,8 @@ pub enum Reply {
     Undecided,
     /// The commands exceed a limit. Requires cluster level 7.
     Exceeded(Excess),
+    /// This node has not applied the deletion of a topic whose name the commands take. Requires cluster level 7.
+    Lagging(i32),
     Quorum(QuorumState),
     /// Milliseconds of Unix time.
     Date(i64),

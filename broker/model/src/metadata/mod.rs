@@ -16,6 +16,7 @@ mod level;
 mod links;
 mod logouts;
 mod marks;
+mod names;
 mod partition;
 mod placement;
 mod records;

@@ -2,7 +2,7 @@
 
 use thalweg_cluster::balance::measure::measure_load;
 use thalweg_cluster::balance::report::answer_as_balancer;
-use thalweg_cluster::controller::{ControllerError, propose, publish, recovery};
+use thalweg_cluster::controller::{ControllerError, deletions, propose, publish, recovery};
 use thalweg_cluster::leadership::{elections, last_resort, leaders};
 use thalweg_cluster::membership::{join, lost_majority, voters};
 use thalweg_cluster::peer::{PeerRequest, PeerResponse};
@@ -34,6 +34,8 @@ impl Core {
     pub(crate) async fn answer_question(self, question: Question) -> Reply {
         match question {
             Question::Hello => Reply::Hello(self.shared.hello()),
+            Question::Settled(version) if deletions::has_settled(&self, version).await => Reply::Done,
+            Question::Settled(_) => Reply::Refused("this node has not applied that version".to_owned()),
             Question::Leaders(notices) => Reply::Unknown(leaders::learn_leaders(&self, &notices)),
             Question::Vouch(vouching) => Reply::Codes(self.vouch(vouching).await),
             Question::Transactions { group, open } => match self.transaction_statuses(GroupId(group), open).await {
@@ -96,6 +98,7 @@ impl Core {
                     Ok((outcomes, version)) => Reply::Proposed(outcomes, version),
                     Err(ControllerError::NotController) => Reply::NotController,
                     Err(ControllerError::Unheard | ControllerError::Stopping(_)) => Reply::Undecided,
+                    Err(ControllerError::Lagging(node)) => Reply::Lagging(node.0),
                     Err(ControllerError::Exceeded(excess)) if self.image().level >= ClusterLevel::SAFEGUARDS => {
                         Reply::Exceeded(excess)
                     }

@@ -2,6 +2,7 @@
 //! on at its successor, so a refusal from that state would end them for no reason.
 
 mod reads;
+mod reused_names;
 
 use std::time::{Duration, Instant};
 

@@ -23,7 +23,7 @@ use crate::consumer::fetch_request;
 use crate::share_member::{Member, create_group, produce};
 use crate::wire::{Client, PATIENCE};
 
-const TOPIC: TopicName = TopicName(KEY);
+pub(super) const TOPIC: TopicName = TopicName(KEY);
 const LATEST: i64 = -1;
 
 /// The errors after which a client looks for the leader again.
@@ -86,14 +86,14 @@ fn create_topic(cluster: &Cluster) -> Uuid {
 }
 
 /// Returns the coordinator that has acknowledged the offset.
-fn commit(cluster: &Cluster, paused: i32, offset: i64) -> i32 {
+pub(super) fn commit(cluster: &Cluster, paused: i32, offset: i64) -> i32 {
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
     let topic = OffsetCommitRequestTopic::default().with_name(TOPIC).with_partitions(vec![partition]);
     let request = OffsetCommitRequest::default().with_group_id(GroupId(KEY)).with_topics(vec![topic]);
     at_coordinator(cluster, GROUP, paused, |client| client.ask(9, &request).topics[0].partitions[0].error_code == 0)
 }
 
-fn offset_fetch() -> OffsetFetchRequest {
+pub(super) fn offset_fetch() -> OffsetFetchRequest {
     let group = OffsetFetchRequestGroup::default().with_group_id(GroupId(KEY)).with_topics(None);
     OffsetFetchRequest::default().with_groups(vec![group]).with_require_stable(true)
 }

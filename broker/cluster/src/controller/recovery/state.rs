@@ -17,7 +17,7 @@ impl Controller {
             host.sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
         self.unsaved_bytes.set(0);
-        let discarded = self.image.take();
+        let discarded = self.replace_image(ClusterImage::default());
         let mut former = self.former.borrow_mut();
         if former.as_ref().is_none_or(|former| former.version < discarded.version) {
             *former = Some(discarded);

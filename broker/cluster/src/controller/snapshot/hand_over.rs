@@ -159,7 +159,7 @@ pub fn adopt(host: &impl SnapshotHost, installed: &GroupSnapshot) -> KafkaOffset
 
     if controller.applied.get().is_some_and(|applied| applied < point.next_offset) {
         image.keep_leadership_of(&controller.image.borrow());
-        free_later(host, controller.image.replace(image));
+        free_later(host, controller.replace_image(image));
         controller.applied.set(Some(point.next_offset));
         controller.changed.raise();
     }

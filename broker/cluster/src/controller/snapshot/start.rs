@@ -42,7 +42,7 @@ pub async fn load(host: &impl SnapshotHost) -> Result<(), LoadError> {
         next_offset = snapshot.point.next_offset;
         tracing::info!(%next_offset, "starting from a snapshot of the cluster's metadata");
         count_footprint(host, controller, &snapshot).await;
-        controller.image.replace(snapshot.image);
+        controller.replace_image(snapshot.image);
     }
 
     assert!(next_offset >= log.borrow().log_start_offset(), "the replay would skip deleted commands");
