@@ -219,14 +219,11 @@ async fn gather(
     deadline: Instant,
 ) -> (Vec<(TopicIndex, Got)>, Option<Held>) {
     loop {
-        // A right can be withdrawn during a wait.
-        let (mut by_owner, mut refused) = plan(context, member, wanted).await;
-        let (mut found, held) = acquire_admitted(context, member, wanted, &mut by_owner, all, deadline).await;
-        let settled = !refused.is_empty() || found.iter().any(Got::is_news);
+        let Acquisition { by_owner, found, held } = acquire_admitted(context, member, wanted, all, deadline).await;
+        let settled = found.iter().any(Got::is_news);
         // Waiting is useless if the response cannot hold any records.
         let none_asked = by_owner.is_empty() || all.is_used_up();
         if settled || none_asked || Instant::now() >= deadline || context.core.shared.is_stopping() {
-            found.append(&mut refused);
             let named = found.into_iter().filter_map(|got| Some((*wanted.get(got.slot)?, got)));
             return (named.collect(), held);
         }
@@ -236,31 +233,44 @@ async fn gather(
     }
 }
 
+/// The result of one pass over a session's partitions.
+struct Acquisition {
+    /// The partitions that the member may read.
+    by_owner: ByOwner,
+    /// Their results, and then the errors of the other partitions.
+    found: Vec<Got>,
+    held: Option<Held>,
+}
+
 /// Acquires the available records. Waits for memory if the first of them does not fit the spare reservation.
 async fn acquire_admitted(
     context: &Context,
     member: &Member,
     wanted: &[TopicIndex],
-    by_owner: &mut ByOwner,
     all: Left,
     deadline: Instant,
-) -> (Vec<Got>, Option<Held>) {
+) -> Acquisition {
     let memory = &context.core.budgets.fetches;
     // An owner may first wait for a share-partition's state, so spare reservations must leave room for other fetches.
     let mut held = if memory.is_short() { None } else { memory.try_take_share(SPARE_SHARE) };
     let mut late_reservations = 0;
     loop {
+        // A right can be withdrawn during a wait for records or for memory.
+        let (by_owner, refused) = plan(context, member, wanted).await;
         let left = Left { memory_bytes: held.as_ref().map_or(0, Held::bytes), ..all };
-        let found = acquire_in_turn(context, member, by_owner, left).await;
+        let mut found = acquire_in_turn(context, member, &by_owner, left).await;
         held = held.and_then(|held| held.settle(found.iter().map(|got| got.held_bytes).sum()));
         let unread = found.last().and_then(|got| got.unread).filter(|_| held.is_none());
-        let Some(unread) = unread.filter(|_| late_reservations < LATE_RESERVATIONS_MAX) else { return (found, held) };
+        found.extend(refused);
+
+        let Some(unread) = unread.filter(|_| late_reservations < LATE_RESERVATIONS_MAX) else {
+            return Acquisition { by_owner, found, held };
+        };
         late_reservations += usize::from(Instant::now() >= deadline);
         held = until(&context.core, deadline, memory.take(unread.memory_min_bytes(), unread.memory_bytes())).await;
         if held.is_none() {
-            return (found, None);
+            return Acquisition { by_owner, found, held };
         }
-        (*by_owner, _) = plan(context, member, wanted).await;
     }
 }
 
