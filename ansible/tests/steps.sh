@@ -168,7 +168,11 @@ versions=subjects/orders-value/versions
 answer=$(ask_http 3 "http://$(address 1):8081/$versions" '"string"')
 [[ $answer == 401* ]] || fail "the registry needs no login: $answer"
 answer=$(ask_http 3 "http://admin:$secret@$(address 1):8081/$versions" '"string"')
-[[ $answer == 200*'"id":1'* ]] || fail "the registration failed: $answer"
+[[ $answer =~ ^200.*\"id\":([0-9]+) ]] || fail "the registration failed: $answer"
+id=${BASH_REMATCH[1]}
+[ "$id" -gt 100000 ] || fail "the schema ids have not skipped after the drill's failover: $answer"
+answer=$(ask_http 3 "http://admin:$secret@$(address 2):8082/schemas/ids/$id")
+[[ $answer == 200*'"schema":"\"string\""'* ]] || fail "host 2 lacks the schema's id: $answer"
 answer=$(ask_http 3 "http://admin:$secret@$(address 2):8082/$versions")
 [ "$answer" = '200 [1]' ] || fail "host 2 lacks the schema: $answer"
 ! on 3 grep registry /etc/thalweg/server.properties || fail 'host 3 has a registry without thalweg_registry'
