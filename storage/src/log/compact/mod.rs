@@ -28,7 +28,7 @@ use super::pools::Pool;
 use super::read::piece::{Scan, SegmentView};
 use super::segment::Rewritten;
 use super::transactions::Control;
-use super::transactions::lookup::load_aborted;
+use super::transactions::lookup::load_transaction_index;
 use super::{AbortedTransaction, CoreShared, FileKind, LogRef, Segment, cleaned_path};
 use crate::error::StorageError;
 use crate::io::yield_now;
@@ -356,8 +356,8 @@ async fn aborted_in(log: &LogRef, source: &Segment) -> Result<HashMap<KafkaOffse
     if source.content.aborted == 0 {
         return Ok(HashMap::new());
     }
-    let aborted = load_aborted(log, source.base_offset).await?;
-    Ok(aborted.into_iter().map(|aborted| (aborted.last_offset, aborted)).collect())
+    let index = load_transaction_index(log, source.base_offset).await?;
+    Ok(index.entries().map(|aborted| (aborted.last_offset, aborted)).collect())
 }
 
 /// Returns false if the sources changed meanwhile.

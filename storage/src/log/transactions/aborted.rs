@@ -53,6 +53,15 @@ impl TransactionIndex {
         self.bytes.chunks(ENTRY_LEN).filter_map(AbortedTransaction::decode)
     }
 
+    /// The entries whose markers are at or after `from`. The index must be plausible.
+    pub(crate) fn entries_from(&self, from: KafkaOffset) -> impl Iterator<Item = AbortedTransaction> {
+        let (entries, _) = self.bytes.as_chunks::<ENTRY_LEN>();
+        let is_before = |entry: &[u8; ENTRY_LEN]| {
+            AbortedTransaction::decode(entry).is_some_and(|aborted| aborted.last_offset < from)
+        };
+        entries.iter().skip(entries.partition_point(is_before)).filter_map(|entry| AbortedTransaction::decode(entry))
+    }
+
     /// Whether the index fits a segment that ends at `next_offset` and has `count` aborts, if the count is known.
     pub(crate) fn is_plausible(&self, next_offset: KafkaOffset, count: Option<u32>) -> bool {
         let whole = self.bytes.len() / ENTRY_LEN;
@@ -95,6 +104,15 @@ mod tests {
             ["0000", "0000000000000102", "0000000000000003", "000000000000000c", "000000000000000d"].concat();
         assert_eq!(hex, expected, "Kafka's AbortedTxn");
         assert_eq!(index(&[aborted(3, 12)]).entries().collect::<Vec<_>>(), [aborted(3, 12)]);
+    }
+
+    #[test]
+    fn a_search_begins_at_the_first_marker_in_its_range() {
+        let entries = [aborted(3, 12), aborted(13, 15), aborted(2, 19)];
+        for (from, skipped) in [(0, 0), (12, 0), (13, 1), (15, 1), (19, 2), (20, 3)] {
+            let found: Vec<_> = index(&entries).entries_from(KafkaOffset(from)).collect();
+            assert_eq!(Some(found.as_slice()), entries.get(skipped..), "from {from}");
+        }
     }
 
     #[test]

@@ -82,32 +82,34 @@ pub(in crate::log) async fn aborted_locally(
 ) -> Result<Vec<AbortedTransaction>, StorageError> {
     // Copy the unflushed aborts first: a flush during the index reads then duplicates them instead of hiding them. A
     // transaction aborted during the reads starts at or after the last stable offset, outside the range.
-    let unflushed: Vec<_> = log.borrow().transactions.unflushed().copied().collect();
-    let mut search = Search { from, up_to, last: None, found: Vec::new() };
+    let mut unflushed = Search::new(from, up_to);
+    unflushed.take(log.borrow().transactions.unflushed_from(from));
+
+    let mut search = Search::new(from, up_to);
     let mut next = from;
     loop {
         let Some((base, behind)) = log.borrow().next_with_aborted(next) else { break };
-        let aborted = load_aborted(log, base).await.inspect_err(|error| log.borrow().note_damage(error))?;
+        let index = load_transaction_index(log, base).await.inspect_err(|error| log.borrow().note_damage(error))?;
         if log.borrow().segment_at(base).is_none() {
             // Compaction merged the segment into another, or retention deleted it.
             continue;
         }
-        if search.take(aborted) {
+        if search.take(index.entries_from(from)) {
             return Ok(search.found);
         }
         next = behind;
     }
-    search.take(unflushed);
+    search.take(unflushed.found);
     Ok(search.found)
 }
 
-/// All entries of the index of the segment with this base offset.
-pub(in crate::log) async fn load_aborted(
+/// The index of the segment with this base offset.
+pub(in crate::log) async fn load_transaction_index(
     log: &LogRef,
     base: KafkaOffset,
-) -> Result<Vec<AbortedTransaction>, StorageError> {
+) -> Result<TransactionIndex, StorageError> {
     let bytes = load_index(log, base, FileKind::TransactionIndex).await?.unwrap_or_default();
-    Ok(TransactionIndex { base, bytes }.entries().collect())
+    Ok(TransactionIndex { base, bytes })
 }
 
 struct Search {
@@ -119,6 +121,10 @@ struct Search {
 }
 
 impl Search {
+    const fn new(from: KafkaOffset, up_to: KafkaOffset) -> Self {
+        Self { from, up_to, last: None, found: Vec::new() }
+    }
+
     /// Collects the matches. Returns true once no later transaction can start before the end of the range.
     fn take(&mut self, aborted: impl IntoIterator<Item = AbortedTransaction>) -> bool {
         for aborted in aborted {

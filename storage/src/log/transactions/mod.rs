@@ -108,8 +108,10 @@ impl Transactions {
         self.unflushed.get(at).copied()
     }
 
-    pub(super) fn unflushed(&self) -> impl Iterator<Item = &AbortedTransaction> {
-        self.unflushed.iter()
+    /// The aborts whose unflushed markers are at or after `from`.
+    pub(super) fn unflushed_from(&self, from: KafkaOffset) -> impl Iterator<Item = AbortedTransaction> {
+        let first = self.unflushed.partition_point(|aborted| aborted.last_offset < from);
+        self.unflushed.range(first..).copied()
     }
 
     /// Drops the aborts before `next_offset`, which are now in segments.
@@ -169,9 +171,10 @@ mod tests {
         transactions.commit(end(2, Marker::Abort), KafkaOffset(5));
         assert_eq!(transactions.unflushed_at(KafkaOffset(4)), Some(aborted(1, 0, 4, 2)));
         assert_eq!(transactions.unflushed_at(KafkaOffset(6)), None);
+        assert_eq!(transactions.unflushed_from(KafkaOffset(5)).collect::<Vec<_>>(), [aborted(2, 2, 5, 6)]);
         transactions.flushed(KafkaOffset(5));
-        assert_eq!(transactions.unflushed().copied().collect::<Vec<_>>(), [aborted(2, 2, 5, 6)]);
+        assert_eq!(transactions.unflushed_from(KafkaOffset::ZERO).collect::<Vec<_>>(), [aborted(2, 2, 5, 6)]);
         transactions.flushed(KafkaOffset(6));
-        assert_eq!(transactions.unflushed().count(), 0);
+        assert_eq!(transactions.unflushed_from(KafkaOffset::ZERO).count(), 0);
     }
 }
