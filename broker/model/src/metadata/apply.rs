@@ -304,7 +304,7 @@ impl ClusterImage {
         let name: Arc<str> = name.into();
         let partitions = self.place_all(&name, 0, assignments);
         self.add_name(id, &name);
-        self.topics_version = self.version;
+        self.note_topic_change(&name);
         self.topics.insert(
             Arc::clone(&name),
             Arc::new(Topic {
@@ -374,7 +374,7 @@ impl ClusterImage {
             self.groups.remove(&info.group);
             self.forked.remove(&(info.forks.last_number(), info.group));
         }
-        self.topics_version = self.version;
+        self.note_topic_change(&name);
         Ok(Outcome::Done)
     }
 
@@ -391,7 +391,7 @@ impl ClusterImage {
         }
         self.check_registered(&assignments)?;
         let added = self.place_all(&name, existing, assignments);
-        self.topics_version = self.version;
+        self.note_topic_change(&name);
         self.change_topic(id, |topic| topic.partitions.extend(added))
     }
 

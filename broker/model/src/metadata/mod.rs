@@ -33,7 +33,7 @@ pub use command::{Command, Endpoint, Outcome, Rejection};
 pub use forks::{Fork, ForkCause, ForkNumber, ForkStep, ForkedPartition, Forks, clock_number};
 pub use generation::{Branch, Generation};
 use imbl::ordmap::DiffItem;
-use imbl::{HashMap, OrdMap, OrdSet};
+use imbl::{HashMap, OrdMap, OrdSet, Vector};
 pub use leadership::{Leader, Leadership};
 pub use level::{ClusterLevel, KnownLevels};
 pub use links::{
@@ -98,6 +98,8 @@ pub struct ClusterImage {
     pub groups: OrdMap<GroupId, (Arc<str>, PartitionIndex)>,
     /// The version at which a topic was last created, extended or deleted.
     pub topics_version: u64,
+    /// The last of those changes. A snapshot lacks them.
+    topic_changes: Vector<names::TopicChange>,
     next_group: u64,
     next_producer_id: i64,
 }

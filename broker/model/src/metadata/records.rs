@@ -189,6 +189,7 @@ impl ClusterImage {
             spared,
             groups: _,
             topics_version,
+            topic_changes: _,
             next_group,
             next_producer_id,
             generation,

@@ -47,12 +47,12 @@ fn update_subscription(draft: &mut Draft, member: &Member, metadata: MemberMetad
 
 /// Bumps the group epoch if `changed` is set or the subscribed topics' metadata changed.
 pub(crate) fn update_epoch(draft: &mut Draft, changed: bool, terms: &Terms) {
-    if !changed && draft.group.checked_version == terms.cluster.topics_version() {
-        return;
-    }
-    let hash = terms.cluster.hash(&draft.group.subscribed());
-    if changed || hash != draft.group.epoch.metadata_hash {
-        draft.bump(hash);
+    let group = &draft.group;
+    if changed || terms.cluster.may_topics_differ(group.checked_version, |topic| group.is_subscribed_to(topic)) {
+        let hash = terms.cluster.hash(&group.subscribed());
+        if changed || hash != group.epoch.metadata_hash {
+            draft.bump(hash);
+        }
     }
     draft.group.checked_version = terms.cluster.topics_version();
 }

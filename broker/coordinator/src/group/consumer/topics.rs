@@ -51,6 +51,11 @@ impl Cluster {
         self.image.topics_version
     }
 
+    /// See [`ClusterImage::may_topics_differ`].
+    pub(crate) fn may_topics_differ(&self, since_version: u64, is_selected: impl Fn(&str) -> bool) -> bool {
+        self.image.may_topics_differ(since_version, is_selected)
+    }
+
     pub(crate) fn topic(&self, name: &str) -> Option<&Topic> {
         self.image.topic(name).map(|topic| &**topic)
     }
