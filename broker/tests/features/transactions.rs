@@ -123,3 +123,21 @@ fn only_committed_records_are_read_after_kill_9() {
     assert_eq!(operate(broker.bootstrap(), "consume orders -e --uncommitted"), "first\naborted\nopen\nlast\n");
     await_output(broker.bootstrap(), "consume orders -e", "first\nlast\n");
 }
+
+#[test]
+fn a_producer_without_kip_890_is_not_told_to_wait_for_its_previous_transaction() {
+    let settings = [
+        "transaction.state.log.num.partitions=1",
+        "thalweg.wal.write.interval.us=20000",
+        "add.partitions.to.txn.retry.backoff.max.ms=60000",
+    ];
+    let broker = Broker::start(Options::default().settings(&settings));
+    operate(broker.bootstrap(), "topic create orders -p 1");
+    let mut producer = Transactor::init(&broker, "shop");
+
+    reused_sequences::begin(&mut producer);
+    for commits in [true, false, true] {
+        reused_sequences::end(&mut producer, commits);
+        assert_eq!(reused_sequences::try_begin(&mut producer), Ok(()));
+    }
+}

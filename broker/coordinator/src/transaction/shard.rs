@@ -134,6 +134,12 @@ impl TransactionShard {
         self.transactions.values().any(|transaction| transaction.current.state.decision().is_some())
     }
 
+    /// Whether this id's transaction is decided but not complete. Its producer cannot begin the next one before.
+    #[must_use]
+    pub fn is_ending(&self, id: &str) -> bool {
+        self.transaction(id).is_some_and(|transaction| transaction.current.state.decision().is_some())
+    }
+
     /// Supplies an unused producer id.
     pub fn supply(&mut self, id: ProducerId) {
         self.producer_ids.push(id);

@@ -94,6 +94,7 @@ pub async fn report_appends<S: Shard>(
         let proven = if result.is_ok() { Proven::Before(next_request) } else { Proven::None };
         let effects = hosted.shard.borrow_mut().appended(token, result, host.coordinator_time());
         execute(host, hosted, effects, proven);
+        hosted.appended.raise();
     }
 }
 

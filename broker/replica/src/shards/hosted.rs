@@ -46,6 +46,8 @@ pub struct Hosted<S: Shard> {
     pub loaded: Cell<bool>,
     /// Raised when loading has finished or failed, and after the shard has caught up with forks.
     pub ready: Signal,
+    /// Raised when the shard has taken the result of an append.
+    pub appended: Signal,
     /// A request waits for `ready`.
     pub(super) is_awaited: Cell<bool>,
     /// Appends in flight, in token order.
@@ -67,6 +69,7 @@ impl<S: Shard> Coordinators<S> {
             shard: RefCell::new(shard),
             loaded: Cell::new(false),
             ready: Signal::default(),
+            appended: Signal::default(),
             is_awaited: Cell::new(false),
             appends,
             waiting: RefCell::default(),

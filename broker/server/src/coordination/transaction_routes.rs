@@ -7,7 +7,7 @@ use thalweg_coordinator::{Now, ReplyKind, ReplyTo};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::yield_if_due;
+use thalweg_reactor::{within, yield_if_due};
 use thalweg_replica::partition::{ProducerConnection, SUPERSEDED};
 
 use crate::coordination::locate;
@@ -58,6 +58,7 @@ where
     let Some(connection) = connection else { return ask(core, id, handle).await };
     let of = id.to_owned();
     let admit_and_ask = move |core: Core, shard: GroupId| async move {
+        await_previous_end(&core, shard, &of).await;
         let hosted = core.loaded_shard::<TransactionShard>(shard).await?;
         core.with_partition(shard, |partition| partition.check_one_leadership(connection)).unwrap_or(Ok(()))?;
         let is_newest = hosted.shard.borrow_mut().admit_connection(&of, producer, connection.opened)?;
@@ -67,6 +68,24 @@ where
         core.ask_loaded(hosted, handle).await
     };
     on_owner(core, id, admit_and_ask).await
+}
+
+/// Waits briefly for the markers of the producer's previous transaction. After CONCURRENT_TRANSACTIONS the producer
+/// would sleep for much longer. With KIP-890 the partition's leader waits instead.
+async fn await_previous_end(core: &Core, shard: GroupId, id: &str) {
+    let Some(hosted) = core.coordination.transactions.get(shard) else { return };
+    let is_ending = || hosted.shard.borrow().is_ending(id);
+    if !is_ending() {
+        return;
+    }
+
+    let ended = async {
+        while is_ending() {
+            hosted.appended.wait(hosted.appended.count()).await;
+        }
+    };
+    within(core.config().add_partitions_retry_backoff_max, ended).await;
+    core.pass_forks(&mut hosted.shard.borrow_mut(), shard);
 }
 
 /// Runs `ask` on the core that owns a transactional id's shard.

@@ -42,7 +42,7 @@ fn connect(broker: &Broker) -> Client {
     client
 }
 
-fn begin(producer: &mut Transactor) {
+pub(super) fn try_begin(producer: &mut Transactor) -> Result<(), String> {
     let topic = AddPartitionsToTxnTopic::default().with_name(TopicName(text(TOPIC))).with_partitions(vec![0]);
     let request = AddPartitionsToTxnRequest::default()
         .with_v3_and_below_transactional_id(producer.id.clone())
@@ -50,13 +50,15 @@ fn begin(producer: &mut Transactor) {
         .with_v3_and_below_producer_epoch(producer.epoch.0)
         .with_v3_and_below_topics(vec![topic]);
 
-    eventually(|| {
-        let topics = producer.client.ask(3, &request).results_by_topic_v3_and_below;
-        outcome(topics[0].results_by_partition[0].partition_error_code)
-    });
+    let topics = producer.client.ask(3, &request).results_by_topic_v3_and_below;
+    outcome(topics[0].results_by_partition[0].partition_error_code)
 }
 
-fn end(producer: &mut Transactor, commits: bool) {
+pub(super) fn begin(producer: &mut Transactor) {
+    eventually(|| try_begin(producer));
+}
+
+pub(super) fn end(producer: &mut Transactor, commits: bool) {
     let request = producer.end_request(commits);
     eventually(|| outcome(producer.client.ask(END_TXN, &request).error_code));
 }

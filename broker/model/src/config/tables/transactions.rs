@@ -34,5 +34,5 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "add.partitions.to.txn.retry.backoff.ms": Int = Is("20"), AtLeast(1), High, ReadOnly, Used;
         "Longest pause before a leader retries adding a partition to a transaction."
     "add.partitions.to.txn.retry.backoff.max.ms": Int = Is("100"), AtLeast(0), High, ReadOnly, Used;
-        "Total time for which a leader retries adding a partition to a transaction."
+        "Longest time for which a transaction's first request waits until the producer's previous transaction has ended."
 };
