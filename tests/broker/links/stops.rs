@@ -2,10 +2,11 @@
 
 use std::process::Command;
 
-use rdkafka::producer::Producer as _;
+use futures::executor::block_on;
+use rdkafka::producer::{FutureRecord, Producer as _};
 
 use super::site::transact;
-use super::{Broker, PATIENCE, Site, becomes, numbers, one};
+use super::{Broker, PATIENCE, Site, becomes, numbers, one, one_with, options};
 
 /// Ten records of `orders` arrive. `other` goes on whatever becomes of `orders`.
 fn mirrored(east: &Site, west: &Site) {
@@ -60,6 +61,79 @@ fn an_archive_that_starts_over_sets_all_its_records_aside() {
     west.run("link resume east --topics orders");
     becomes(numbers(15..20), || west.read("orders", 0));
     assert_eq!(west.read("orders.set-aside", 0), [numbers(0..10), vec!["open".to_owned()]].concat());
+}
+
+/// An archive of 4 MB that must start over. `orders.set-aside` has taken some of its records, and refuses the others.
+struct HeldArchive {
+    _source: Broker,
+    node: Broker,
+    west: Site,
+    values: Vec<String>,
+}
+
+impl HeldArchive {
+    fn start() -> Self {
+        let (source, east) = one();
+        let (mut node, west) = one_with(options().settings(&["log.retention.check.interval.ms=100"]));
+        east.run("topic create orders -c segment.bytes=1048576");
+        // Only null values pass this check.
+        west.run("topic create orders.set-aside -c confluent.value.schema.validation=true");
+
+        let mut values = [vec![String::new(); 8], numbers(8..40)].concat();
+        let key = ".".repeat(100_000);
+        let plain = east.producer(&[]);
+        for value in &values {
+            let payload = (!value.is_empty()).then_some(value);
+            let record = FutureRecord { payload, ..FutureRecord::to("orders").key(&key) };
+            block_on(plain.send(record, PATIENCE)).unwrap();
+        }
+        west.mirror(&east);
+        west.run("link alter east --ignore log-start");
+
+        let producer = east.transactional("open");
+        transact(&producer, &["orders"], "open", None).unwrap();
+        values.push("open".to_owned());
+        becomes(true, || west.batches("orders", 0).is_ok_and(|batches| batches.concat().ends_with(b"open\0")));
+
+        node.stop();
+        producer.commit_transaction(PATIENCE).unwrap();
+        becomes(values.len(), || east.read("orders", 0).len());
+        east.write("orders", &numbers(42..50));
+        east.run("topic trim orders --before 45");
+        node.restart();
+        west.says("link status", "the source has deleted the offsets");
+
+        west.run("link resume east --topics orders");
+        west.says("link status", "cannot write to `orders.set-aside`");
+        assert_ne!(west.read("orders.set-aside", 0).len(), 0);
+        assert_eq!(west.bounds("orders", 0), Some((0, 41)));
+        Self { _source: source, node, west, values }
+    }
+}
+
+#[test]
+fn neither_a_refused_write_nor_its_own_retention_sets_an_archive_aside_twice() {
+    let HeldArchive { _source, node, west, values } = HeldArchive::start();
+    west.run("topic alter orders --set retention.bytes=500000");
+    becomes(true, || west.bounds("orders", 0).is_some_and(|(start, _)| start > 20));
+    let (start, _) = west.bounds("orders", 0).unwrap();
+
+    west.run("topic alter orders.set-aside --set confluent.value.schema.validation=false");
+    becomes(numbers(45..50), || west.read("orders", 0));
+
+    let aside = west.read("orders.set-aside", 0);
+    assert!(aside.starts_with(&values[..9]) && aside.ends_with(&values[start as usize..]), "{aside:?}");
+    assert_eq!(node.log().matches("sets all records of a partition aside").count(), 1);
+}
+
+#[test]
+fn an_archive_is_set_aside_again_if_the_first_copies_are_deleted() {
+    let archive = HeldArchive::start();
+    archive.west.run("topic delete orders.set-aside");
+    becomes(numbers(45..50), || archive.west.read("orders", 0));
+
+    let aside = archive.west.read("orders.set-aside", 0);
+    assert!(aside.ends_with(&archive.values), "{aside:?}");
 }
 
 /// Situation 6.

@@ -20,7 +20,7 @@ pub enum Order {
     /// Aborts the open transactions whose markers the source has deleted, as far as these offsets have room. The log must
     /// end at the first. Gives the position.
     AbortWithin(Range<i64>),
-    /// Gives some batches from this offset on.
+    /// Gives some batches from this offset on, or from the log start if retention has passed the offset.
     Read { from: i64 },
     /// The log must end at `end`, in this stage. The replica closes at the commit.
     Rewind { stage: Stage, end: i64, rewind: Rewind },

@@ -43,9 +43,7 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, epoch: LeaderEpoch
         Order::Rest(stage) => leading.rest(stage).await.map(Done::Position),
         Order::Append(append) => leading.append(append).await.map(Done::Appended),
         Order::AbortWithin(gap) => leading.abort_within(gap).await.map(Done::Position),
-        Order::Read { from } => {
-            leading.read(KafkaOffset(from), Limit::BulkReadBytes.of(READ_BYTES)).await.map(Done::Batches)
-        }
+        Order::Read { from } => leading.read_retained(KafkaOffset(from)).await.map(Done::Batches),
         Order::Rewind { stage, end, rewind } => leading.rewind(stage, end, &rewind).map(Done::Position),
     }
 }
@@ -227,6 +225,18 @@ impl<H: ReplicaHost> Leading<'_, H> {
             self.host.sleep(ROOM_INTERVAL).await;
         }
         Ok(())
+    }
+
+    /// A mirror's own retention can overtake a reader of its oldest records, also during a read.
+    async fn read_retained(&self, from: KafkaOffset) -> Result<Vec<Bytes>> {
+        let log = self.log();
+        loop {
+            let from = from.max(log.borrow().log_start_offset());
+            let outcome = self.read(from, Limit::BulkReadBytes.of(READ_BYTES)).await;
+            if outcome.is_ok() || log.borrow().log_start_offset() <= from {
+                return outcome;
+            }
+        }
     }
 
     async fn read(&self, from: KafkaOffset, size_max_bytes: usize) -> Result<Vec<Bytes>> {

@@ -10,9 +10,8 @@ use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::Moment;
 use thalweg_client::{error_name, topic_name};
 use thalweg_messages::link::{Stage, Stop};
-use thalweg_model::metadata::{ClusterLevel, LinkChange, Mirror, MirrorPartition};
+use thalweg_model::metadata::{ClusterLevel, Mirror, MirrorPartition};
 use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
-use thalweg_raft_types::Rewind;
 use thalweg_replica::orders::mirror::{Append, Done, Order, Position};
 use tokio::sync::Notify;
 use uuid::Uuid;
@@ -21,6 +20,7 @@ use super::backlog::{Backlog, age_of_record};
 use super::cursor::Cursor;
 use super::gaps;
 use super::lag::Gain;
+use super::trim::{Emptying, empty};
 use super::{Copier, Replica};
 use crate::status::age_ms;
 use crate::{Error, Fetched, Result, Site, SourceCluster as _, Wanted};
@@ -319,9 +319,6 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         if stream.cursor.borrow_mut().relocate(source_start, source_end, route.skipping.limit(end.offset))? {
             replica.status.borrow_mut().whole_from = source_start;
             if end.stable < end.offset {
-                if !link.spec.follows.log_start {
-                    super::trim::set_aside_all(site, replica, (log_start, end.offset)).await?;
-                }
                 return end_transactions(copier, replica, route, end.offset..source_start).await;
             }
             if end.offset == 0 {
@@ -426,18 +423,9 @@ async fn end_transactions<S: Site>(
 
 /// Empties the mirror, which ends this leader's epoch.
 async fn start_over<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route, end: i64) -> Result<()> {
-    let site = &copier.run.site;
-    // A failover must know that the new copy is unfinished, also after an election and without the source.
-    // Below level 7 a mirror is emptied only before its `may_skip_to`, which tells the same, or if its topic is purged.
-    if site.image().level >= ClusterLevel::SAFEGUARDS {
-        let source_end = source_offsets(copier, replica, route).await?.end;
-        let recopy = LinkChange::Recopy { id: replica.topic_id, partition: replica.index, end: source_end };
-        site.submit(vec![recopy.into()]).await?;
-    }
-
-    let rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
-    replica.order(site, Order::Rewind { stage: Stage::Following, end, rewind }).await?;
-    Err(Error::Moved)
+    let source_end = source_offsets(copier, replica, route).await?.end;
+    let is_archive = !copier.run.link.spec.follows.log_start;
+    empty(&copier.run.site, replica, Emptying { stage: Stage::Following, end, source_end, is_archive }).await
 }
 
 #[cfg(test)]

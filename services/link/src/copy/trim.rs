@@ -1,4 +1,5 @@
-//! Cuts a partition back, for a failover or a failback. The records that this costs go to a topic of their own first.
+//! Cuts a partition back, for a failover, a failback or a new copy. The records that this costs go to a topic of their
+//! own first.
 
 use bytes::Bytes;
 use thalweg_messages::link::{CutStep, End, Stage};
@@ -60,39 +61,65 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     };
 
     let may_be_compacted = is_returning && (position.is_compacted || replaced_end > 0);
-    let mut rewind = Rewind { offset, may_be_compacted, open: open.into_iter().collect() };
+    let rewind = Rewind { offset, may_be_compacted, open: open.into_iter().collect() };
     let is_replaced = replaced_end > rewind.stable_offset().0;
     let empties = is_returning && (starts_over || is_replaced || position.log_start > offset.0);
-    if empties && is_archive {
-        set_aside_all(site, replica, (position.log_start, position.end.offset)).await?;
-    } else {
+    // An archive's lost records go aside with all its others.
+    if !(empties && is_archive) {
         set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await?;
     }
-
     if empties {
         // The shared records may be incomplete, so all are copied again.
-        rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
-        // A failover must know that the new copy is unfinished. Below level 7 the metadata cannot hold that.
-        if has_safeguards && source_end > 0 {
-            let recopy = LinkChange::Recopy { id: replica.topic_id, partition: replica.index, end: source_end };
-            site.submit(vec![recopy.into()]).await?;
-        }
+        return empty(site, replica, Emptying { stage, end: position.end.offset, source_end, is_archive }).await;
     }
+
     assert!(rewind.offset.0 < position.end.offset, "a rewind to {} removes nothing", rewind.offset);
     assert!(is_returning || rewind.offset.0 >= end.offset, "a failover removes records of its cut");
-
-    let (topic, partition) = (&*replica.topic, replica.index);
-    tracing::warn!(topic, partition, from = position.end.offset, to = %rewind.offset, "a link rewinds a partition");
-    replica.order(site, Order::Rewind { stage, end: position.end.offset, rewind }).await?;
-    Err(Error::Moved)
+    order_rewind(site, replica, stage, position.end.offset, rewind).await
 }
 
-/// Precedes the emptying of an archive, whose new copy lacks all that the source has deleted by then.
-pub(super) async fn set_aside_all(site: &impl Site, replica: &Replica, offsets: (i64, i64)) -> Result<()> {
+/// A mirror's partition that is copied again from its source's start.
+#[derive(Clone, Copy)]
+pub(super) struct Emptying {
+    pub(super) stage: Stage,
+    /// The log must end here.
+    pub(super) end: i64,
+    /// The new copy is unfinished before this offset.
+    pub(super) source_end: i64,
+    /// As in [`Goal`].
+    pub(super) is_archive: bool,
+}
+
+/// Removes all records. That ends this leader's epoch, so the result is always an error.
+pub(super) async fn empty(site: &impl Site, replica: &Replica, emptying: Emptying) -> Result<()> {
+    let Emptying { stage, end, source_end, is_archive } = emptying;
+    assert!(stage != Stage::Cutting, "a failover removes records of its cut");
+
+    // The new copy lacks all that the source has deleted by then.
+    if is_archive {
+        let (topic, partition) = (&*replica.topic, replica.index);
+        tracing::warn!(topic, partition, "a link sets all records of a partition aside, and copies it again");
+        let scan = scan(site, replica, (0, end), Scan::new(KafkaOffset::ZERO, false)).await?;
+        set_aside_lost(site, replica, (0, end), &scan, &Copied::new()).await?;
+    }
+
+    // A failover must know that the new copy is unfinished, also after an election and without the source. Below level 7
+    // the metadata cannot hold that. A following mirror is then emptied only before its `may_skip_to`, which tells the
+    // same, or if its topic is purged.
+    if site.image().level >= ClusterLevel::SAFEGUARDS && source_end > 0 {
+        let recopy = LinkChange::Recopy { id: replica.topic_id, partition: replica.index, end: source_end };
+        site.submit(vec![recopy.into()]).await?;
+    }
+
+    let rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
+    order_rewind(site, replica, stage, end, rewind).await
+}
+
+async fn order_rewind(site: &impl Site, replica: &Replica, stage: Stage, end: i64, rewind: Rewind) -> Result<()> {
     let (topic, partition) = (&*replica.topic, replica.index);
-    tracing::warn!(topic, partition, "a link sets all records of a partition aside, and copies it again");
-    let scan = scan(site, replica, offsets, Scan::new(KafkaOffset::ZERO, false)).await?;
-    set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await
+    tracing::warn!(topic, partition, from = end, to = %rewind.offset, "a link rewinds a partition");
+    replica.order(site, Order::Rewind { stage, end, rewind }).await?;
+    Err(Error::Moved)
 }
 
 async fn scan(site: &impl Site, replica: &Replica, offsets: (i64, i64), mut scan: Scan) -> Result<Scan> {
@@ -111,13 +138,14 @@ async fn set_aside_lost(
     copied: &Copied,
 ) -> Result<()> {
     let mut reader = Reader::new(offsets);
+    let mut writer = aside::Writer::default();
     while let Some(read) = reader.next(site, replica).await? {
         let mut from = Some(KafkaOffset::ZERO);
         while let Some(offset) = from {
             let copies = copies(&read, scan, copied, replica.index, offset);
             let Copies { batches, rest_from } = copies.map_err(|error| Error::Unavailable(error.to_string()))?;
             for copy in batches {
-                site.append(&aside::prepare(site, &replica.topic).await?, copy).await?;
+                writer.append(site, replica, copy).await?;
             }
             from = rest_from;
         }
@@ -136,7 +164,7 @@ async fn compacted_end(site: &impl Site, replica: &Replica, end: i64) -> Result<
     Terms::of(&answers.terms).current(info).and(answers.compacted_end).ok_or_else(too_few)
 }
 
-/// Reads the batches between two offsets.
+/// Reads the batches between two offsets, without those that the mirror's own retention deletes meanwhile.
 struct Reader(i64, i64);
 
 impl Reader {
