@@ -16,7 +16,7 @@ use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_replica::replication::cut::READING_TIME_MAX;
 
 pub use self::commits::{store_commits, withdraw_commits};
-pub use self::cover::{Cover, Covers};
+pub use self::cover::{Cover, Covers, LocalPositions};
 pub use self::findings::{Findings, Led, Terms};
 pub use self::rounds::Rounds;
 use crate::cluster::Cluster;

@@ -50,6 +50,10 @@ pub struct CutTopic {
     /// The beginning of the copy that has reached these bounds. They say nothing about a later copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<MetadataVersion>,
+    /// Other parts have gone on without it, in this link or in an earlier one of a chain. Groups may then have offsets
+    /// whose results it lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_held: bool,
 }
 
 /// The meaning of a topic's bounds. A failover rewinds only to exact ones.
@@ -216,7 +220,7 @@ pub struct Survey {
     /// For the partitions in `led` that are being reassigned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quorums: Vec<Quorum>,
-    /// Those of `groups` that have members or have moved here, if the cluster has links.
+    /// Those of `groups` that have members, if the cluster has links.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub active_groups: Vec<String>,
     /// The partitions that lack a commit's marker, which others may have.
@@ -249,6 +253,7 @@ pub struct Survey {
     /// The commits that were decided before a hold.
     #[serde(default, skip_serializing_if = "CommitReport::is_empty")]
     pub commits: CommitReport,
+    /// The positions that clients have committed in mirrors. [`CutStep::Read`] reports those among `groups`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved: Vec<MovedPosition>,
 }

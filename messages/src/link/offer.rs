@@ -111,6 +111,9 @@ pub struct OfferedTopic {
     /// The reason why that cut stays behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<CutHold>,
+    /// As [`super::CutTopic::is_held`]. Unlike `hold`, it comes from the same stored cut as the bounds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_held: bool,
     /// A link or a restore has filled it, so it may have commits from before its creation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_copy: bool,

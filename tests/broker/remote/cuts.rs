@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _};
 use rdkafka::producer::Producer as _;
 use thalweg_testkit::{FailingDrive, have, scratch_dir};
 
@@ -140,6 +141,16 @@ fn a_backup_of_mirrors_has_their_links_cut() {
     assert_eq!(site.committed("app", "debits"), Some(1));
 }
 
+/// Stops the mirror of `results` on this node, while the group `billing` goes on in `orders`.
+fn stop_results(source: &Site, node: &mut Broker) {
+    node.stop();
+    source.write("results", &["deleted", "kept"].map(String::from));
+    source.run("topic trim results --before 1");
+    source.write("orders", &["order".to_owned()]);
+    source.commit("billing", "orders", 1);
+    node.restart();
+}
+
 #[test]
 fn a_standbys_cut_is_partial_while_its_link_holds_a_topic_back() {
     let dir = scratch_dir();
@@ -149,14 +160,143 @@ fn a_standbys_cut_is_partial_while_its_link_holds_a_topic_back() {
     standby.mirror(&source);
     standby.await_cut();
 
+    stop_results(&source, &mut node);
+    becomes(Some(1), || standby.committed("billing", "orders"));
+    node.await_metric(STALE_PARTITIONS, 1);
+}
+
+/// The last site's first cut with the group's offset must be partial, and cuts are whole again once these sites have
+/// accepted the gap.
+#[track_caller]
+fn lacks_results_until_resumed(last_node: &Broker, last: &Site, stopped: &[&Site]) {
+    becomes(Some(1), || last.committed("billing", "orders"));
+    await_cut(last);
+    assert_eq!(last_node.metric(STALE_PARTITIONS), 1);
+    last.says("remote status --json", "results-0 is stale");
+
+    for site in stopped {
+        site.says("link status", "results-0: stopped");
+        site.run("link resume east --topics results");
+    }
+    last_node.await_metric(STALE_PARTITIONS, 0);
+}
+
+#[test]
+fn at_the_end_of_a_chain_a_cut_is_partial_as_soon_as_the_first_link_holds_a_topic_back() {
+    let dir = scratch_dir();
+    let (_first_node, first) = one_with(crate::links::options());
+    let (mut middle_node, middle) = one_with(crate::links::options());
+    let (last_node, last) = one_with(in_dir(dir.path()));
+    first.run("topic create orders results");
+    middle.mirror(&first);
+    last.mirror(&middle);
+    last.await_cut();
+
+    stop_results(&first, &mut middle_node);
+    lacks_results_until_resumed(&last_node, &last, &[&middle, &last]);
+}
+
+#[test]
+fn at_the_end_of_a_chain_a_cut_is_partial_as_soon_as_the_last_link_holds_a_topic_back() {
+    let dir = scratch_dir();
+    let (_first_node, first) = one_with(crate::links::options());
+    let (_middle_node, middle) = one_with(crate::links::options());
+    let (mut last_node, last) = one_with(in_dir(dir.path()));
+    first.run("topic create orders results");
+    middle.mirror(&first);
+    last.mirror(&middle);
+    last.await_cut();
+
+    last_node.stop();
+    first.write("results", &["deleted", "kept"].map(String::from));
+    first.write("orders", &["order".to_owned()]);
+    first.commit("billing", "orders", 1);
+    middle.await_equal(&first, "results", 0);
+    first.run("topic trim results --before 1");
+    middle.await_equal(&first, "results", 0);
+    last_node.restart();
+    lacks_results_until_resumed(&last_node, &last, &[&last]);
+}
+
+/// A source that gives no cuts, like Apache Kafka.
+fn source_without_cuts() -> (Broker, Site) {
+    let (node, source) = one_with(crate::links::options().settings(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ]));
+    source.run("topic create orders results");
+    source.run("acl grant ANONYMOUS --cluster --operation all");
+    source.run("acl deny ANONYMOUS --cluster --operation cluster-action");
+    (node, source)
+}
+
+#[test]
+fn a_stopped_mirror_of_a_source_without_cuts_makes_a_cut_partial() {
+    let dir = scratch_dir();
+    let (_source_node, source) = source_without_cuts();
+    let (mut node, standby) = one_with(in_dir(dir.path()));
+    standby.mirror(&source);
+    source.write("results", &["copied".to_owned()]);
+    standby.await_equal(&source, "results", 0);
+    assert!(!standby.status().has_cuts);
+
     node.stop();
-    source.write("results", &["deleted", "kept"].map(String::from));
-    source.run("topic trim results --before 1");
+    source.write("results", &["deleted".to_owned()]);
+    source.run("topic trim results --before 2");
     source.write("orders", &["order".to_owned()]);
     source.commit("billing", "orders", 1);
     node.restart();
-    becomes(Some(1), || standby.committed("billing", "orders"));
-    node.await_metric(STALE_PARTITIONS, 1);
+    standby.says("link status", "results-0: stopped");
+
+    // The cut still has the records that were copied.
+    await_cut(&standby);
+    standby.refuses("topic restore results --as saved", "saved-0 is stale: its link has stopped");
+    standby.run("topic restore results --as saved --accept stale-partitions");
+    assert_eq!(standby.read("saved", 0), ["copied"]);
+    lacks_results_until_resumed(&node, &standby, &[&standby]);
+}
+
+#[test]
+fn a_stopped_mirror_of_a_source_without_cuts_makes_the_next_sites_cut_partial() {
+    let dir = scratch_dir();
+    let (_first_node, first) = source_without_cuts();
+    let (mut middle_node, middle) = one_with(crate::links::options());
+    let (last_node, last) = one_with(in_dir(dir.path()));
+    middle.mirror(&first);
+    last.mirror(&middle);
+    last.await_cut();
+
+    stop_results(&first, &mut middle_node);
+    middle.says("link status", "results-0: stopped");
+    last.await_cut();
+    lacks_results_until_resumed(&last_node, &last, &[&middle, &last]);
+}
+
+#[test]
+fn a_backup_of_mirrors_keeps_only_the_positions_that_were_committed_here() {
+    let dir = scratch_dir();
+    let (_source_node, source) = one_with(crate::links::options());
+    let (_standby_node, standby) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    source.run("topic create orders refunds");
+    for topic in ["orders", "refunds"] {
+        source.write(topic, &numbers(0..5));
+        source.commit("app", topic, 5);
+    }
+    standby.mirror(&source);
+    becomes([Some(5); 2], || ["orders", "refunds"].map(|topic| standby.committed("app", topic)));
+
+    // A link commits a cut's offsets after it has stored the cut. A deletion makes that moment last.
+    standby.run("group delete app");
+    standby.commit("app", "orders", 2);
+    let member: BaseConsumer =
+        standby.config(&[("group.id", "app"), ("enable.auto.commit", "false")]).create().unwrap();
+    member.subscribe(&["orders"]).unwrap();
+    becomes(true, || member.poll(Duration::from_millis(200)).is_some_and(|polled| polled.is_ok()));
+    member.commit_consumer_state(CommitMode::Sync).unwrap();
+    standby.run("backup create nightly");
+
+    let (_node, site) = restore_backup(dir.path());
+    assert_eq!(["orders", "refunds"].map(|topic| site.committed("app", topic)), [Some(3), Some(5)]);
 }
 
 #[test]

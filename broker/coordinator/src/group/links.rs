@@ -55,14 +55,9 @@ impl GroupShard {
         Some(moved)
     }
 
-    /// Whether the group has members, or a position that belongs to this site.
+    /// Whether the group has members.
     pub fn is_group_active(&self, id: &StrBytes) -> bool {
-        let Some(group) = self.groups.get(id) else { return false };
-        let has_moved = group.offsets.iter().any(|(topic, offsets)| {
-            let mirror = self.cx.cluster.mirror(topic);
-            mirror.is_some_and(|mirror| offsets.values().any(|at| at.writer.has_moved_to(mirror)))
-        });
-        has_moved || !group.has_no_members()
+        self.groups.get(id).is_some_and(|group| !group.has_no_members())
     }
 
     /// Stores those of a link's positions that its rule lets through. The share coordinator judges a share group's.

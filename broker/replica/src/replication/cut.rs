@@ -64,6 +64,8 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
                     if !image.links.is_empty() {
                         let is_active = |id: &&String| shard.is_group_active(&StrBytes::from_string((*id).clone()));
                         survey.active_groups.extend(offsets.keys().filter(is_active).cloned());
+                        let moved = shard.moved_positions(is_topic, Writer::has_moved_to).unwrap_or_default();
+                        survey.moved.extend(moved.into_iter().filter(|position| offsets.contains_key(&position.group)));
                         survey.staging.extend(shard.staging_producers(is_topic).iter().map(|producer| producer.0));
                     }
                     survey.groups.extend(offsets);

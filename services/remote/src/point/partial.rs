@@ -17,8 +17,8 @@ const STALE_SHARE_GROUPS: &str = "some share groups were unavailable at the cut;
 /// Marks a partition that the cut does not have as of its moment.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Stale {
-    /// `None` if the cut lacks the partition. A lagging mirror has a date, and so does a copy that release 0.4.0 took
-    /// from an earlier cut.
+    /// `None` if the cut lacks the partition, and for a mirror whose moment is unknown. A lagging mirror has a date,
+    /// and so does a copy that release 0.4.0 took from an earlier cut.
     pub(crate) as_of_ms: Option<i64>,
     pub(crate) reason: String,
 }
@@ -58,12 +58,18 @@ struct StalePartition<'a> {
     topic: &'a str,
     index: usize,
     stale: &'a Stale,
+    is_empty: bool,
 }
 
 impl SavedTopic {
     fn stale_partitions(&self) -> impl Iterator<Item = StalePartition<'_>> {
         self.partitions.iter().enumerate().filter_map(|(index, partition)| {
-            Some(StalePartition { topic: &self.name, index, stale: partition.stale.as_ref()? })
+            Some(StalePartition {
+                topic: &self.name,
+                index,
+                stale: partition.stale.as_ref()?,
+                is_empty: partition.end == 0,
+            })
         })
     }
 
@@ -165,7 +171,12 @@ impl Point {
     }
 
     fn stale_offsets(&self) -> impl Iterator<Item = StalePartition<'_>> {
-        self.stale_offsets.iter().map(|(index, stale)| StalePartition { topic: OFFSETS_TOPIC, index: *index, stale })
+        self.stale_offsets.iter().map(|(index, stale)| StalePartition {
+            topic: OFFSETS_TOPIC,
+            index: *index,
+            stale,
+            is_empty: true,
+        })
     }
 
     fn stale_partitions(&self) -> Vec<StalePartition<'_>> {
@@ -184,11 +195,12 @@ impl Point {
         })
     }
 
-    fn describe(&self, StalePartition { topic, index, stale }: &StalePartition<'_>) -> String {
+    fn describe(&self, StalePartition { topic, index, stale, is_empty }: &StalePartition<'_>) -> String {
         let extent = match stale.as_of_ms {
-            Some(as_of_ms) => format!("by {} s", self.taken_ms.abs_diff(as_of_ms).div_ceil(1000)),
-            None => "and empty".to_owned(),
+            Some(as_of_ms) => format!(" by {} s", self.taken_ms.abs_diff(as_of_ms).div_ceil(1000)),
+            None if *is_empty => " and empty".to_owned(),
+            None => String::new(),
         };
-        format!("{topic}-{index} is stale {extent}: {}", stale.reason)
+        format!("{topic}-{index} is stale{extent}: {}", stale.reason)
     }
 }

@@ -6,7 +6,7 @@ use thalweg_messages::link::{Bounds, GroupOffset, History, OfferedTopic, Tie};
 
 use super::*;
 use crate::life::tests::{Standby, end, id_of};
-use crate::limits::TROUBLE_PATIENCE;
+use crate::limits::{LAG_PATIENCE, TROUBLE_PATIENCE};
 use crate::ties::Part;
 
 const TOPICS: [&str; 3] = ["broken", "free", "tied"];
@@ -65,6 +65,25 @@ fn a_stopped_topic_holds_back_only_those_that_a_commit_ties_to_it() {
     offer(&mut cuts, &standby, 9, Some(History::default()));
     standby.now += TROUBLE_PATIENCE;
     assert_eq!(offer(&mut cuts, &standby, 9, Some(History::default())), [5, 9, 5]);
+}
+
+#[test]
+fn a_topic_is_marked_as_held_until_it_has_reached_the_newest_offer() {
+    let (mut cuts, mut standby) = with_stopped_topic();
+    let mut held_at = |standby: &Standby, offset, ties| {
+        let ends = offer(&mut cuts, standby, offset, Some(History { ties, ..History::default() }));
+        let cut = cuts.unstored().unwrap();
+        (ends, TOPICS.map(|topic| cut.topics.get(topic).unwrap().is_held))
+    };
+    assert_eq!(held_at(&standby, 8, vec![tie()]), ([5, 8, 5], [true, false, true]));
+
+    standby.apply(LinkChange::Resume { id: id_of("broken"), source_ends: vec![9] });
+    standby.copy("broken", 8);
+    standby.now += LAG_PATIENCE;
+    assert_eq!(held_at(&standby, 9, Vec::new()), ([8, 9, 8], [true, false, true]));
+
+    standby.copy("broken", 9);
+    assert_eq!(held_at(&standby, 9, Vec::new()), ([9; 3], [false; 3]));
 }
 
 fn tie_with_group(topic: &str, group: &str) -> Tie {

@@ -115,7 +115,7 @@ mod tests {
         let seen = view.mirrors().next().unwrap();
         let kind = |ends: [i64; 2]| {
             let partitions = ends.map(|offset| Bounds { start: 0, end: End { offset, stable: offset } });
-            let cover = Cover { partitions: &partitions, as_of_ms: 0, kind: CutKind::Loose };
+            let cover = Cover { partitions: &partitions, as_of_ms: 0, kind: CutKind::Loose, is_held: false };
             of_doubtful_cut(&seen, Some(cover)).map(|loss| loss.kind)
         };
         assert_eq!(kind([5, 0]), None);

@@ -13,7 +13,7 @@ use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Link, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_raft_types::Term;
-use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, partitions};
+use thalweg_service::cut::{Cover, Covers, LocalPositions, NODE_ANSWER_TIME_MAX, Rounds, partitions};
 use thalweg_service::tasks::unless;
 
 use super::relay::{self, Relay};
@@ -83,9 +83,9 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     draft.distrust_unheld();
     draft.drop_silent_marks();
 
-    let active: BTreeSet<String> = rounds.offsets.rest.active_groups.drain(..).collect();
+    let local = LocalPositions::take(&mut rounds.offsets.rest, image.level);
     for link in image.links.values() {
-        draft.add_link(site, link, since, &active).await;
+        draft.add_link(site, link, since, &local).await;
     }
     relay::add_lost_links(&mut draft.offer, &image, since);
     Ok(draft.finish(&request.known_groups))
@@ -155,7 +155,7 @@ impl Draft<'_> {
     }
 
     /// Offers the mirrors of one of this cluster's links at that link's cut, with the ties that it has learnt.
-    async fn add_link(&mut self, site: &impl Site, link: &Link, since: &Since, active_groups: &BTreeSet<String>) {
+    async fn add_link(&mut self, site: &impl Site, link: &Link, since: &Since, local: &LocalPositions) {
         let Some(relay) = Relay::new(self.image, link, &self.offer, since) else { return };
         if relay.has_no_news() {
             return relay.repeat_mark(&mut self.offer);
@@ -165,7 +165,7 @@ impl Draft<'_> {
         let reported = reported_cuts(site, link).await;
         let stored = Record::Cut.load::<Cut>(site, link.id).await;
         let own = OwnCut { stored, reported, now_ms: site.date_ms() };
-        self.move_mirrors(link, &own, active_groups);
+        self.move_mirrors(link, &own, local);
 
         match &own.stored {
             _ if !link.has_cuts => {}
@@ -175,7 +175,7 @@ impl Draft<'_> {
     }
 
     /// A link copies each partition at its own pace, so the ends of its mirrors have transactions in part.
-    fn move_mirrors(&mut self, link: &Link, own: &OwnCut, active_groups: &BTreeSet<String>) {
+    fn move_mirrors(&mut self, link: &Link, own: &OwnCut, local: &LocalPositions) {
         let covers = own.stored.as_ref().map(|cut| cut.as_ref().map(|cut| Covers::new(cut, link)));
 
         for (topic, mirror) in self.image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage != Stage::Promoted)
@@ -186,6 +186,7 @@ impl Draft<'_> {
                 _ if mirror.stage == Stage::Returning => Err(Trouble::Switching),
                 _ if !link.has_cuts => {
                     offered.kind = CutKind::Loose;
+                    offered.is_held = mirror.partitions.iter().any(|partition| partition.stop.is_some());
                     Ok(())
                 }
                 Err(error) => Err(Trouble::Unreadable(error.to_string())),
@@ -199,9 +200,7 @@ impl Draft<'_> {
             }
 
             if let (Ok(Some(covers)), Some(selection)) = (&covers, &self.selection) {
-                covers.adopt_offsets(topic, &mut self.groups, &|group| {
-                    selection.has(group) && !active_groups.contains(group)
-                });
+                covers.adopt_offsets(topic, &mut self.groups, local, &|group| selection.has(group));
             }
         }
     }
@@ -247,6 +246,7 @@ fn move_to(
     now_ms: i64,
 ) -> Result<(), Trouble> {
     offered.hold = reported.and_then(|cut| cut.hold.clone());
+    offered.is_held = cover.is_held;
     match cover.kind {
         // The mirror may lack the last commits of its source.
         CutKind::Deleted => {

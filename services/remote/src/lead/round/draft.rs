@@ -10,6 +10,7 @@ use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::remote::may_be_uploaded;
+use thalweg_service::cut::LocalPositions;
 use thalweg_storage::io::PlantedBug;
 
 use crate::point::{Catalog, SavedPartition, Stale};
@@ -64,7 +65,7 @@ pub(super) struct Wanted {
     pub(super) bounds: Bounds,
     /// As [`SavedPartition::open`].
     pub(super) open: Vec<(i64, i64)>,
-    /// For a mirror whose link's cut is old.
+    /// For a mirror that is stopped or held back, or whose link's cut is old.
     pub(super) stale: Option<Stale>,
 }
 
@@ -88,8 +89,8 @@ pub(super) struct Draft {
     pub(super) coordinator_ends: BTreeMap<u64, i64>,
     /// Also those in topics that the cut lacks.
     pub(super) commits: Vec<thalweg_messages::link::Commit>,
-    /// The groups that have members.
-    pub(super) active_groups: BTreeSet<String>,
+    /// Those among `groups` that a link's cut does not replace.
+    pub(super) local_positions: LocalPositions,
 }
 
 impl Wanted {

@@ -36,6 +36,9 @@ pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft)
     let image = draft.image.clone();
     let mut ends = Vec::new();
     for link in image.links.values() {
+        if !link.has_cuts {
+            mark_stopped(draft, link);
+        }
         let groups = groups_of(draft, link);
         if groups.is_empty() {
             continue;
@@ -64,6 +67,20 @@ pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft)
         match leader.filter(|led| led.term == end.term).zip(draft.wanted.get_mut(&group)) {
             Some((led, wanted)) => wanted.open = led.open.clone(),
             None => draft.add_trouble(group, Trouble::Link("the mirror's leader cannot read up to it".to_owned())),
+        }
+    }
+}
+
+/// A link without cuts holds nothing back, so groups go on beside a stopped partition that may have their results.
+fn mark_stopped(draft: &mut Draft, link: &Link) {
+    for (topic, mirror) in draft.image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage != Stage::Promoted) {
+        for (info, known) in topic.partitions.iter().zip(&mirror.partitions) {
+            if let Some(stop) = &known.stop
+                && let Some(wanted) = draft.wanted.get_mut(&info.group)
+            {
+                wanted.stale =
+                    Some(Stale { as_of_ms: None, reason: format!("its link has stopped copying it: {stop}") });
+            }
         }
     }
 }
@@ -103,14 +120,8 @@ fn has_all_records(draft: &Draft, link: &Link, cut: &Cut) -> bool {
 fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
     let image = draft.image.clone();
     let covers = Covers::new(cut, link);
-    let newest_ms = mirrors(&image, link).filter_map(|(topic, _)| Some(covers.of(topic)?.as_of_ms)).max();
-    // At the end of a chain, the dates of healthy topics differ too. A promoted link of the source is no chain.
-    let is_chain = cut.link_marks.values().any(|mark| !mark.is_final);
-    let held_before_ms = if is_chain { newest_ms.map(|ms| ms - CUT_AGE_MAX_MS) } else { Some(cut.taken_ms) };
-
     for (topic, mirror) in mirrors(&image, link) {
         let Some(cover) = covers.of(topic) else { continue };
-        let is_held = Some(cover.as_of_ms) < held_before_ms;
         let is_old = draft.taken_ms - cover.as_of_ms > CUT_AGE_MAX_MS;
 
         for (index, info) in topic.partitions.iter().enumerate() {
@@ -124,7 +135,11 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
             // A failover keeps all of a mirror whose source is deleted.
             let keeps_all = cover.kind == CutKind::Deleted;
             // Beside a held topic, groups may have gone on whose results it lacks.
-            if is_held || (is_old && !keeps_all && wanted.bounds.end.offset > source.end.offset) {
+            if cover.is_held {
+                let reason = format!("the link `{}`, or one before it in a chain, holds it back", link.spec.name);
+                // A site whose link takes no cuts offers a stopped mirror with the present date.
+                wanted.stale = Some(Stale { as_of_ms: cover.kind.is_exact().then_some(cover.as_of_ms), reason });
+            } else if is_old && !keeps_all && wanted.bounds.end.offset > source.end.offset {
                 let reason = format!("no later cut of the link `{}` has arrived", link.spec.name);
                 wanted.stale = Some(Stale { as_of_ms: Some(cover.as_of_ms), reason });
             }
@@ -139,10 +154,10 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
     }
 }
 
-/// As in a failover, a group with members keeps its own offsets.
+/// As in a failover, a position that belongs to this site stays.
 fn adopt_offsets(draft: &mut Draft, link: &Link, cut: &Cut) {
     let covers = Covers::new(cut, link);
     for (topic, _) in mirrors(&draft.image, link).filter(|(topic, _)| draft.topics.contains_key(&*topic.name)) {
-        covers.adopt_offsets(topic, &mut draft.groups, &|group| !draft.active_groups.contains(group));
+        covers.adopt_offsets(topic, &mut draft.groups, &draft.local_positions, &|_| true);
     }
 }

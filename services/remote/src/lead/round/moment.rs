@@ -6,7 +6,7 @@ use thalweg_messages::link::{CommitQuery, CutStep};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cluster::Cluster;
-use thalweg_service::cut::{Rounds, ask, partitions};
+use thalweg_service::cut::{LocalPositions, Rounds, ask, partitions};
 
 use super::draft::{Coverage, Draft, Trouble, Wanted};
 use crate::Result;
@@ -79,7 +79,7 @@ fn judge_groups(rounds: &mut Rounds, draft: &mut Draft) {
     }
 
     draft.groups = rounds.offsets.take_offsets(&image);
-    draft.active_groups = rounds.offsets.rest.active_groups.drain(..).collect();
+    draft.local_positions = LocalPositions::take(&mut rounds.offsets.rest, image.level);
 }
 
 fn judge_transactions(rounds: Rounds, draft: &mut Draft) {

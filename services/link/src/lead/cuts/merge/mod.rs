@@ -255,6 +255,8 @@ impl Cuts {
                     entry.kind =
                         if ignored.any(|bounds| bounds.end.offset > 0) { CutKind::Loose } else { offered.kind };
                     entry.as_of_ms = Some(pending.asked_ms.saturating_sub_unsigned(offered.age_ms.unwrap_or(0)));
+                    // A source of release 0.4.0 tells only the reason.
+                    entry.is_held = offered.is_held || offered.hold.is_some();
                 }
                 // The source has created the topic after the offer.
                 None if pending.copies.get(*name) != Some(&seen.mirror.began) => continue,
@@ -362,6 +364,8 @@ impl Cuts {
         if is_newest {
             note_uncovered(&mut cut, before.as_deref(), view, pending, &judged);
             self.adopt_ties(&mut cut, view, pending, held);
+            // The topics that move get new entries below.
+            cut.topics.values_mut().for_each(|topic| topic.is_held = true);
         }
 
         let has_moved = |group: &String| pending.is_among(group, &judged.ready) && !pending.is_among(group, held);
@@ -388,6 +392,7 @@ impl Cuts {
         for (part, entry) in judged.ready {
             if let (Part::Topic(name), Some(mut entry)) = (&part, entry) {
                 keep_needed(&mut entry.partitions, cut.topics.get(name), needed.get(name.as_str()));
+                entry.is_held |= pending.number < self.newest;
                 cut.uncovered.remove(name);
                 cut.topics.insert(name.clone(), entry);
             }
