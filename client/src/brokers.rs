@@ -9,7 +9,7 @@ use thalweg_protocol::messages::{FindCoordinatorRequest, MetadataResponse};
 use thalweg_protocol::{ErrorCode, Request};
 
 use crate::coordinator::{BACKOFF, Coordinator, Key, is_moving};
-use crate::metadata::{self, Topic};
+use crate::metadata::{self, NamedTopics, Topic};
 use crate::offsets::{self, Moment, TopicOffsets};
 use crate::{Error, Result, Versions};
 
@@ -63,9 +63,44 @@ pub trait Brokers {
         self.call_in(to, request, version).await
     }
 
+    /// Calls once for each request, for an API that takes no list. The requests must not depend on each other, because
+    /// several may be in flight.
+    async fn call_all<Q: Request>(&mut self, to: To, requests: &[Q]) -> Result<Vec<Q::Response>> {
+        let mut responses = Vec::new();
+        for request in requests {
+            responses.push(self.call(to, request).await?);
+        }
+        Ok(responses)
+    }
+
+    /// Like [`call_all`](Self::call_all), for Thalweg's own admin API. Returns `None` if the broker lacks it.
+    async fn call_admin_all(&mut self, to: To, requests: &[AdminRequest]) -> Result<Option<Vec<AdminReply>>> {
+        let mut replies = Vec::new();
+        for request in requests {
+            let Some(reply) = self.call_admin(to, request).await? else { return Ok(None) };
+            replies.push(reply);
+        }
+        Ok(Some(replies))
+    }
+
     /// Requests the partitions and leaders of one topic.
     async fn topic(&mut self, name: &str) -> Result<Topic> {
         Topic::from_response(name, &self.metadata(Some(&[name])).await?)
+    }
+
+    /// Like [`topic`](Self::topic), with an outcome for each name.
+    async fn topics_named(&mut self, names: &[&str]) -> NamedTopics {
+        let mut topics = NamedTopics::default();
+        let mut failure = None;
+        for some in names.chunks(metadata::TOPICS_PER_REQUEST_MAX) {
+            if failure.is_none() {
+                failure = self.metadata(Some(some)).await.map(|response| topics.add(&response)).err();
+            }
+            if let Some(error) = &failure {
+                topics.fail(some, error);
+            }
+        }
+        topics
     }
 
     /// Like [`topic`](Self::topic), but the broker may create it. A failure that can pass, such as an unknown topic, is
@@ -158,6 +193,6 @@ pub trait Brokers {
     where
         Self: Sized,
     {
-        offsets::of_topic(self, topic, moment).await
+        offsets::of_topics(self, &[topic], moment).await.of(&topic.name).cloned()
     }
 }

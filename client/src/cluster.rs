@@ -12,7 +12,7 @@ use thalweg_protocol::messages::MetadataResponse;
 
 use crate::coordinator::Key;
 use crate::metadata::{self, Topic};
-use crate::offsets::{Moment, TopicOffsets};
+use crate::offsets::{self, Moment, OffsetsByTopic};
 use crate::{Brokers, Connection, Connector, Error, Result, To, Versions};
 
 /// Runs a future whose only I/O is that of a [`Cluster`].
@@ -98,9 +98,9 @@ impl Cluster {
         block_on(Brokers::call_coordinator(self, key, request, code_of))
     }
 
-    /// See [`Brokers::offsets`].
-    pub fn offsets(&mut self, topic: &Topic, moment: Moment) -> Result<TopicOffsets> {
-        block_on(Brokers::offsets(self, topic, moment))
+    /// See [`offsets::of_topics`].
+    pub fn offsets_of(&mut self, topics: &[&Topic], moment: Moment) -> OffsetsByTopic {
+        block_on(offsets::of_topics(self, topics, moment))
     }
 
     /// Requests the metadata of these topics, or with `None` of all.
@@ -172,6 +172,14 @@ impl Brokers for Cluster {
 
     async fn call_admin(&mut self, to: To, request: &AdminRequest) -> Result<Option<AdminReply>> {
         self.to(to)?.call_admin(request)
+    }
+
+    async fn call_all<Q: Request>(&mut self, to: To, requests: &[Q]) -> Result<Vec<Q::Response>> {
+        self.to(to)?.call_all(requests)
+    }
+
+    async fn call_admin_all(&mut self, to: To, requests: &[AdminRequest]) -> Result<Option<Vec<AdminReply>>> {
+        self.to(to)?.call_admin_all(requests)
     }
 
     async fn metadata(&mut self, topics: Option<&[&str]>) -> Result<MetadataResponse> {

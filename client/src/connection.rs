@@ -1,5 +1,6 @@
 //! One blocking connection to one broker.
 
+use std::collections::VecDeque;
 use std::io::{self, BufRead as _, BufReader};
 use std::net::TcpStream;
 use std::ops::RangeInclusive;
@@ -15,6 +16,10 @@ use crate::security::{Security, Step, nonce, renewal_time};
 use crate::{Transport, Versions, frame};
 
 const READ_BYTES: usize = 64 << 10;
+/// A node reads no further requests of a connection while so many are in flight.
+const WINDOW_REQUESTS_MAX: usize = 64;
+/// The sockets' buffers take so much, so a write cannot block on a broker that waits for its responses to be read.
+const WINDOW_MAX_BYTES: usize = 32 << 10;
 
 /// A client's identity and security settings. It opens connections.
 #[derive(Clone, Debug)]
@@ -140,6 +145,73 @@ impl Connection {
         let frame = frame::encode_admin(request, correlation_id)?;
         let response = self.exchange(&frame).map_err(|error| self.no_response(admin::API_KEY, error))?;
         frame::decode_admin(response, correlation_id).map(Some)
+    }
+
+    /// Calls in the newest version, with several requests in flight. The responses have the order of the requests.
+    pub(crate) fn call_all<Q: Request>(&mut self, requests: &[Q]) -> Result<Vec<Q::Response>> {
+        let version = self.version::<Q>()?;
+        let client_id = self.connector.client_id.clone();
+        self.pipeline(
+            Q::KEY,
+            requests,
+            |request, correlation_id| frame::encode(request, version, correlation_id, &client_id),
+            |response, correlation_id| frame::decode_with_throttle::<Q>(response, version, correlation_id),
+        )
+    }
+
+    /// Like [`Self::call_admin`], with several requests in flight.
+    pub(crate) fn call_admin_all(&mut self, requests: &[AdminRequest]) -> Result<Option<Vec<AdminReply>>> {
+        if !self.versions()?.serves(admin::API_KEY) {
+            return Ok(None);
+        }
+        let decode = |response, correlation_id| Ok((frame::decode_admin(response, correlation_id)?, 0));
+        self.pipeline(admin::API_KEY, requests, frame::encode_admin, decode).map(Some)
+    }
+
+    /// Sends a window of requests, reads their responses, and repeats. `decode` also returns the throttle time.
+    fn pipeline<Q, R>(
+        &mut self,
+        api_key: i16,
+        requests: &[Q],
+        encode: impl Fn(&Q, i32) -> Result<Bytes>,
+        decode: impl Fn(Bytes, i32) -> Result<(R, i32)>,
+    ) -> Result<Vec<R>> {
+        let mut frames = VecDeque::new();
+        for request in requests {
+            let correlation_id = self.next_correlation_id();
+            frames.push_back((correlation_id, encode(request, correlation_id)?));
+        }
+
+        let mut responses = Vec::new();
+        while !frames.is_empty() {
+            for correlation_id in self.send_window(api_key, &mut frames)? {
+                let frame = self.receive_frame().map_err(|error| self.no_response(api_key, error))?;
+                let (response, throttle_ms) = decode(frame, correlation_id).inspect_err(|_| self.is_broken = true)?;
+                self.throttle(throttle_ms);
+                responses.push(response);
+            }
+        }
+        Ok(responses)
+    }
+
+    /// Sends the first of `frames`, and further ones that fit the window. Returns their correlation ids.
+    fn send_window(&mut self, api_key: i16, frames: &mut VecDeque<(i32, Bytes)>) -> Result<Vec<i32>> {
+        self.await_throttle();
+        self.renew_session()?;
+
+        let mut correlation_ids = Vec::new();
+        let mut window = Vec::new();
+        for (correlation_id, frame) in frames.iter().take(WINDOW_REQUESTS_MAX) {
+            if !window.is_empty() && window.len() + frame.len() > WINDOW_MAX_BYTES {
+                break;
+            }
+            correlation_ids.push(*correlation_id);
+            window.extend_from_slice(frame);
+        }
+        frames.drain(..correlation_ids.len());
+
+        self.send_bytes(&window).map_err(|error| self.no_response(api_key, error))?;
+        Ok(correlation_ids)
     }
 
     /// Sends a request and returns its correlation id.

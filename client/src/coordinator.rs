@@ -1,16 +1,20 @@
 //! Finds the coordinator of a group or a transactional id, and follows it when it moves.
 
+use std::collections::HashMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use thalweg_protocol::{ErrorCode, Request as _};
 
-use crate::{Connection, Error, Result, check, metadata, text};
+use crate::{Brokers, Connection, Error, Result, To, check, metadata, text};
 
 /// From this version on, a request has a list of keys (KIP-699).
 const VERSION_WITH_KEYS: i16 = 4;
-pub(crate) const BACKOFF: Duration = Duration::from_millis(50);
+/// With keys of 32 KiB, a broker with the least memory still accepts such a request.
+pub const KEYS_PER_REQUEST_MAX: usize = 250;
+/// The pause before a moving coordinator is looked for again.
+pub const BACKOFF: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Key<'a> {
@@ -24,7 +28,13 @@ pub struct Coordinator {
     pub address: String,
 }
 
-impl Key<'_> {
+impl<'a> Key<'a> {
+    const fn name(self) -> &'a str {
+        match self {
+            Self::Group(name) | Self::Transaction(name) => name,
+        }
+    }
+
     pub(crate) fn request(self, version: i16) -> FindCoordinatorRequest {
         // The numbers are Kafka's `FindCoordinatorRequest.CoordinatorType`.
         let (key_type, key) = match self {
@@ -56,6 +66,35 @@ impl Key<'_> {
 pub fn find(connection: &mut Connection, key: Key<'_>) -> Result<Coordinator> {
     let version = connection.version::<FindCoordinatorRequest>()?;
     key.coordinator(connection.call_in(&key.request(version), version)?, version)
+}
+
+/// Finds the coordinator of each key. All keys must be of one kind.
+pub async fn find_all(brokers: &mut impl Brokers, keys: &[Key<'_>]) -> Result<Vec<Result<Coordinator>>> {
+    let version = brokers.version::<FindCoordinatorRequest>(To::Any).await?;
+    let requests = requests_for(keys, version);
+    let responses = brokers.call_all(To::Any, &requests).await?;
+    if version < VERSION_WITH_KEYS {
+        return Ok(keys.iter().zip(responses).map(|(key, response)| key.coordinator(response, version)).collect());
+    }
+
+    let named = responses.iter().flat_map(|response| &response.coordinators);
+    let by_key: HashMap<_, _> = named.map(|coordinator| (coordinator.key.as_str(), coordinator)).collect();
+    let coordinators = keys.iter().map(|key| {
+        let own = Vec::from_iter(by_key.get(key.name()).copied().cloned());
+        key.coordinator(FindCoordinatorResponse::default().with_coordinators(own), version)
+    });
+    Ok(coordinators.collect())
+}
+
+fn requests_for(keys: &[Key<'_>], version: i16) -> Vec<FindCoordinatorRequest> {
+    if version < VERSION_WITH_KEYS {
+        return keys.iter().map(|key| key.request(version)).collect();
+    }
+    let requests = keys.chunks(KEYS_PER_REQUEST_MAX).filter_map(|some| {
+        let names = some.iter().map(|key| text(key.name()));
+        Some(some.first()?.request(version).with_coordinator_keys(names.collect()))
+    });
+    requests.collect()
 }
 
 /// Whether the error code means that the coordinator is loading or moving.

@@ -12,6 +12,8 @@ use crate::{Error, Result, check, topic_name};
 
 /// The port of an address without one.
 const PORT_DEFAULT: &str = "9092";
+/// The most topics that one request names.
+pub const TOPICS_PER_REQUEST_MAX: usize = 1000;
 
 #[derive(Debug, Clone)]
 pub struct Topic {
@@ -32,17 +34,54 @@ pub struct Partition {
     pub offline: Vec<i32>,
 }
 
+/// The outcomes of lookups of topics by their names.
+#[derive(Debug, Default)]
+pub struct NamedTopics(BTreeMap<String, Result<Topic>>);
+
+impl NamedTopics {
+    /// A topic that the brokers have omitted is unknown.
+    pub fn get(&self, name: &str) -> Result<&Topic> {
+        self.0.get(name).ok_or_else(|| omitted(name))?.as_ref().map_err(Clone::clone)
+    }
+
+    /// The topics that were found, by name.
+    pub fn found(&self) -> Vec<&Topic> {
+        self.0.values().flatten().collect()
+    }
+
+    pub(crate) fn add(&mut self, response: &MetadataResponse) {
+        for topic in &response.topics {
+            let name = topic.name.as_ref().map(|name| name.0.to_string()).unwrap_or_default();
+            let outcome = Topic::checked(&name, topic);
+            self.0.insert(name, outcome);
+        }
+    }
+
+    pub(crate) fn fail(&mut self, names: &[&str], error: &Error) {
+        self.0.extend(names.iter().map(|name| ((*name).to_owned(), Err(error.clone()))));
+    }
+}
+
+fn lookup_context(name: &str) -> String {
+    format!("cannot look up topic `{name}`")
+}
+
+fn omitted(name: &str) -> Error {
+    Error::refused(lookup_context(name), ErrorCode::UnknownTopicOrPartition)
+}
+
 impl Topic {
     /// The only topic of a response.
     pub fn from_response(name: &str, response: &MetadataResponse) -> Result<Self> {
-        let context = format!("cannot look up topic `{name}`");
-        let found =
-            response.topics.first().ok_or_else(|| Error::refused(&context, ErrorCode::UnknownTopicOrPartition))?;
+        Self::checked(name, response.topics.first().ok_or_else(|| omitted(name))?)
+    }
+
+    fn checked(name: &str, topic: &MetadataResponseTopic) -> Result<Self> {
         // A topic can be described while its leaders are being elected.
-        if found.error_code != ErrorCode::LeaderNotAvailable.code() {
-            check(&context, found.error_code)?;
+        if topic.error_code != ErrorCode::LeaderNotAvailable.code() {
+            check(&lookup_context(name), topic.error_code)?;
         }
-        Ok(Self::from_metadata(found))
+        Ok(Self::from_metadata(topic))
     }
 
     pub fn from_metadata(topic: &MetadataResponseTopic) -> Self {

@@ -4,13 +4,19 @@
 //! the broker over in-process connections. The broker's metrics use the same formulas: [`groups::lag::unread`] and
 //! [`thalweg_messages::admin::is_under_replicated`].
 //!
+//! A function about groups, topics, users or quotas takes a list, and returns an outcome for each item in the list's
+//! order. Its round trips grow with the number of nodes and of [pieces](lists::Pieces), and not with that of items.
+//!
 //! Results are data, and errors carry their evidence. Text and hints are the caller's.
 
 pub mod access;
+mod coordinators;
 mod error;
 pub mod expiry;
+pub mod extents;
 pub mod groups;
 pub mod health;
+pub mod lists;
 pub mod metrics;
 pub mod nodes;
 pub mod reassign;

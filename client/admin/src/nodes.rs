@@ -75,8 +75,24 @@ pub async fn quorum(brokers: &mut impl Brokers) -> Result<Option<PartitionData>>
 
 /// Calls Thalweg's admin API on any node. A refusal becomes an error. Other brokers yield `None`.
 pub async fn call_admin(brokers: &mut impl Brokers, request: &AdminRequest) -> Result<Option<AdminReply>> {
-    match brokers.call_admin(To::Any, request).await? {
-        Some(AdminReply::Refused { code, message }) => {
+    brokers.call_admin(To::Any, request).await?.map(unless_refused).transpose()
+}
+
+/// Like [`call_admin`], with several requests in flight.
+pub async fn call_admin_all(brokers: &mut impl Brokers, requests: &[AdminRequest]) -> Vec<Result<Option<AdminReply>>> {
+    if requests.is_empty() {
+        return Vec::new();
+    }
+    match brokers.call_admin_all(To::Any, requests).await {
+        Ok(Some(replies)) => replies.into_iter().map(|reply| unless_refused(reply).map(Some)).collect(),
+        Ok(None) => requests.iter().map(|_| Ok(None)).collect(),
+        Err(error) => requests.iter().map(|_| Err(error.clone().into())).collect(),
+    }
+}
+
+fn unless_refused(reply: AdminReply) -> Result<AdminReply> {
+    match reply {
+        AdminReply::Refused { code, message } => {
             Err(Error::Refused { code: ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError), message })
         }
         reply => Ok(reply),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_client::Brokers;
-use thalweg_client::metadata::{Partition, Topic};
+use thalweg_client::metadata::{NamedTopics, Partition, Topic};
 use thalweg_protocol::ErrorCode;
 
 use crate::{Error, Result};
@@ -17,6 +17,10 @@ pub struct Scope {
 }
 
 impl Scope {
+    pub fn whole(topic: &str) -> Self {
+        Self { topic: topic.to_owned(), partitions: None }
+    }
+
     pub fn one(topic: &str, partition: i32) -> Self {
         Self { topic: topic.to_owned(), partitions: Some(BTreeSet::from([partition])) }
     }
@@ -32,12 +36,38 @@ impl Scope {
 
 /// One topic, or an error that lists the others.
 pub async fn topic(brokers: &mut impl Brokers, name: &str) -> Result<Topic> {
-    match brokers.topic(name).await {
-        Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
-            Err(unknown_topic(name, &brokers.topics().await.unwrap_or_default()))
-        }
-        found => Ok(found?),
+    Topics::look_up(brokers, &[name]).await.get(name).cloned()
+}
+
+/// The topics of these names. The error of an unknown one lists the others.
+pub struct Topics {
+    named: NamedTopics,
+    /// All topics, if one of the names is unknown.
+    known: Vec<Topic>,
+}
+
+impl Topics {
+    pub async fn look_up(brokers: &mut impl Brokers, names: &[&str]) -> Self {
+        let named = brokers.topics_named(names).await;
+        let has_unknown = names.iter().any(|name| named.get(name).is_err_and(|error| is_unknown(&error)));
+        let known = if has_unknown { brokers.topics().await.unwrap_or_default() } else { Vec::new() };
+        Self { named, known }
     }
+
+    pub fn get(&self, name: &str) -> Result<&Topic> {
+        self.named
+            .get(name)
+            .map_err(|error| if is_unknown(&error) { unknown_topic(name, &self.known) } else { error.into() })
+    }
+
+    /// The topics that exist, by name.
+    pub fn found(&self) -> Vec<&Topic> {
+        self.named.found()
+    }
+}
+
+fn is_unknown(error: &thalweg_client::Error) -> bool {
+    error.code() == Some(ErrorCode::UnknownTopicOrPartition)
 }
 
 pub fn unknown_topic(name: &str, topics: &[Topic]) -> Error {

@@ -11,18 +11,52 @@ use thalweg_protocol::messages::{
 };
 
 use crate::Result;
+use crate::coordinators::{ListRequest, ask};
+use crate::lists::only;
 
 /// The pause before a retry. The coordinator answers CONCURRENT_TRANSACTIONS while it aborts.
 const PAUSE: Duration = Duration::from_millis(50);
 
+pub async fn describe_all(brokers: &mut impl Brokers, ids: &[&str]) -> Vec<Result<TransactionState>> {
+    let answers = ask::<DescribeTransactionsRequest>(brokers, ids).await;
+    let described = ids.iter().map(|id| match answers.get(*id) {
+        Some(answer) => answer.clone(),
+        None => check_described(id, ErrorCode::UnknownServerError.code()).map(|()| TransactionState::default()),
+    });
+    described.map(|outcome| outcome.map_err(Into::into)).collect()
+}
+
+/// Like [`describe_all`], for one id.
 pub async fn describe(brokers: &mut impl Brokers, id: &str) -> Result<TransactionState> {
-    let code_of = |answer: &DescribeTransactionsResponse| {
-        answer.transaction_states.first().map_or(ErrorCode::UnknownServerError.code(), |state| state.error_code)
-    };
-    let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
-    let answer = brokers.call_coordinator(Key::Transaction(id), &request, code_of).await?;
-    check(&format!("cannot describe transactional id `{id}`"), code_of(&answer))?;
-    Ok(answer.transaction_states.into_iter().next().unwrap_or_default())
+    only(describe_all(brokers, &[id]).await)
+}
+
+impl ListRequest for DescribeTransactionsRequest {
+    type Answer = TransactionState;
+
+    fn key(id: &str) -> Key<'_> {
+        Key::Transaction(id)
+    }
+
+    fn naming(ids: &[&str], _: i16) -> Self {
+        Self::default().with_transactional_ids(ids.iter().map(|id| TransactionalId(text(id))).collect())
+    }
+
+    fn answers(
+        response: DescribeTransactionsResponse,
+        _: &[&str],
+    ) -> Vec<(String, thalweg_client::Result<TransactionState>)> {
+        let answers = response.transaction_states.into_iter().map(|state| {
+            let id = state.transactional_id.as_str().to_owned();
+            let outcome = check_described(&id, state.error_code).map(|()| state);
+            (id, outcome)
+        });
+        answers.collect()
+    }
+}
+
+fn check_described(id: &str, code: i16) -> thalweg_client::Result<()> {
+    check(&format!("cannot describe transactional id `{id}`"), code)
 }
 
 /// Initialises a producer with the same id, and never uses it. That would create an unknown id, so this takes one that

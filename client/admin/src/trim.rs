@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use thalweg_client::consumer::Until;
 use thalweg_client::metadata::Topic;
-use thalweg_client::offsets::Moment;
 use thalweg_client::{Brokers, To, check, topic_name};
 use thalweg_protocol::messages::DeleteRecordsRequest;
 use thalweg_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 
+use crate::extents::{Extent, Extents};
 use crate::{Error, Result};
 
 /// A partition's start offset.
@@ -24,16 +24,20 @@ pub struct Cut {
 
 /// Changes nothing.
 pub async fn plan(brokers: &mut impl Brokers, topic: &Topic, before: Until) -> Result<Vec<Cut>> {
-    let starts = brokers.offsets(topic, Moment::Earliest).await?;
     // The ends come first: a record that arrives before the lookup by time then cannot be deleted.
-    let ends = brokers.offsets(topic, Moment::Latest { read_committed: false }).await?;
-    let times = match before.unix_ms {
-        Some(unix_ms) => Some(brokers.offsets(topic, Moment::Time { unix_ms, read_committed: false }).await?),
-        None => None,
-    };
+    let mut extents = Extents::look_up(brokers, &[topic]).await;
+    if let Some(unix_ms) = before.unix_ms {
+        extents.look_up_times(brokers, &[(topic, unix_ms)]).await;
+    }
+    cuts(topic, &extents, before)
+}
+
+/// `extents` must have the time of `before`.
+pub(crate) fn cuts(topic: &Topic, extents: &Extents, before: Until) -> Result<Vec<Cut>> {
+    let Extent { starts, ends, times } = extents.of(&topic.name, before.unix_ms)?;
     let cuts = topic.partitions.iter().map(|it| {
         let (partition, start, end) = (it.index, starts.get(it.index)?, ends.get(it.index)?);
-        let by_time = times.as_ref().map(|times| times.get(partition)).transpose()?.filter(|offset| *offset >= 0);
+        let by_time = times.map(|times| times.get(partition)).transpose()?.filter(|offset| *offset >= 0);
         match before.offset {
             Some(offset) if offset > end => Err(Error::BeyondEnd { partition, end }),
             offset => {

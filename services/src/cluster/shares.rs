@@ -1,7 +1,7 @@
 //! The start offsets of this cluster's share groups, through Kafka's requests.
 
 use thalweg_admin::groups::reset::Change;
-use thalweg_admin::groups::{self, Listed, share_offsets};
+use thalweg_admin::groups::{self, Listed, committed, share_offsets};
 use thalweg_client::driver::Client;
 use thalweg_messages::link::GroupOffset;
 
@@ -14,7 +14,7 @@ pub(super) async fn groups_of(mut client: Client, node: i32) -> Result<Vec<Strin
 
 pub(super) async fn offsets(mut client: Client, group: &str) -> Result<TopicOffsets> {
     let mut offsets = TopicOffsets::new();
-    for ((topic, partition), start) in share_offsets::fetch(&mut client, group).await? {
+    for ((topic, partition), start) in committed::of(&mut client, group, true).await? {
         let start = GroupOffset { offset: start.offset, metadata: String::new(), has_epoch: false };
         offsets.entry(topic).or_default().insert(partition, start);
     }

@@ -1,12 +1,12 @@
 //! The client's view of the cluster, with Thalweg's admin calls and with hints in its errors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use thalweg_admin::{nodes, scope};
-use thalweg_client::metadata::Topic;
+use thalweg_client::metadata::{TOPICS_PER_REQUEST_MAX, Topic};
 use thalweg_client::offsets::TopicOffsets;
 use thalweg_client::{Brokers as _, Connection, block_on};
 use thalweg_messages::admin::{AdminReply, AdminRequest, NodeState};
@@ -62,10 +62,13 @@ impl Cluster {
 
     /// Calls Thalweg's admin API on any node.
     pub fn admin(&mut self, request: &AdminRequest) -> Result<AdminReply, Failure> {
-        wait(nodes::call_admin(&mut self.0, request))?.ok_or_else(|| {
-            Failure::new("the broker does not support this request")
-                .hint("this command needs a Thalweg broker at least as recent as `thalweg`")
-        })
+        wait(nodes::call_admin(&mut self.0, request))?.ok_or_else(unsupported)
+    }
+
+    /// Like [`Self::admin`], with several requests in flight.
+    pub fn admin_all(&mut self, requests: &[AdminRequest]) -> Vec<Result<AdminReply, Failure>> {
+        let replies = wait_each(nodes::call_admin_all(&mut self.0, requests));
+        replies.into_iter().map(|reply| reply?.ok_or_else(unsupported)).collect()
     }
 
     /// The cluster's id and all registered nodes, including those that are down.
@@ -108,12 +111,36 @@ impl Cluster {
         wait(scope::topic(&mut self.0, name))
     }
 
-    /// Waits until the metadata shows a change, which brokers learn shortly after the controller. A timeout is no
-    /// error, because the change is made.
-    pub fn await_topic(&mut self, name: &str, changed: impl Fn(&MetadataResponseTopic) -> bool) -> Result<(), Failure> {
+    /// The topics in the order of their names. Fails as [`Self::topic`] does, for the first one in trouble.
+    pub fn topics_named(&mut self, names: &[&str]) -> Result<Vec<Topic>, Failure> {
+        let topics = block_on(scope::Topics::look_up(&mut self.0, names));
+        names.iter().map(|name| Ok(topics.get(name)?.clone())).collect()
+    }
+
+    /// Waits until the metadata shows a change of each topic, which brokers learn shortly after the controller. A
+    /// timeout is no error, because the changes are made.
+    pub fn await_topics(
+        &mut self,
+        names: &[&str],
+        has_changed: impl Fn(&str, &MetadataResponseTopic) -> bool,
+    ) -> Result<(), Failure> {
         let deadline = Instant::now() + self.timeout();
-        while !self.metadata(Some(&[name]))?.topics.first().is_some_and(&changed) && Instant::now() < deadline {
-            thread::sleep(METADATA_POLL);
+        for some in names.chunks(TOPICS_PER_REQUEST_MAX) {
+            let mut awaited: BTreeSet<&str> = some.iter().copied().collect();
+            loop {
+                let asked: Vec<&str> = awaited.iter().copied().collect();
+                for topic in self.metadata(Some(&asked))?.topics {
+                    if let Some(name) = &topic.name
+                        && has_changed(name.as_str(), &topic)
+                    {
+                        awaited.remove(name.as_str());
+                    }
+                }
+                if awaited.is_empty() || Instant::now() >= deadline {
+                    break;
+                }
+                thread::sleep(METADATA_POLL);
+            }
         }
         Ok(())
     }
@@ -166,6 +193,21 @@ impl Cluster {
 /// Runs a future on [`Cluster::brokers`] to its end.
 pub fn wait<T, E: Into<Failure>>(future: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
     block_on(future).map_err(Into::into)
+}
+
+/// Like [`wait`], for a function with an outcome for each item.
+pub fn wait_each<T, E: Into<Failure>>(future: impl Future<Output = Vec<Result<T, E>>>) -> Vec<Result<T, Failure>> {
+    block_on(future).into_iter().map(|outcome| outcome.map_err(Into::into)).collect()
+}
+
+/// Like [`wait_each`], but the first item in trouble fails the list.
+pub fn wait_all<T, E: Into<Failure>>(future: impl Future<Output = Vec<Result<T, E>>>) -> Result<Vec<T>, Failure> {
+    wait_each(future).into_iter().collect()
+}
+
+fn unsupported() -> Failure {
+    Failure::new("the broker does not support this request")
+        .hint("this command needs a Thalweg broker at least as recent as `thalweg`")
 }
 
 pub fn unknown_node(node: i32, known: &[i32]) -> Failure {

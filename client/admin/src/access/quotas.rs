@@ -9,6 +9,10 @@ use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryD
 use thalweg_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
 use crate::Result;
+use crate::lists::{Limits, Pieces, only};
+
+/// Each changed limit has a weight of 1.
+const LIMITS: Limits = Limits { weight_max: 1000, ..Limits::of_items(1000) };
 
 /// The name that stands for every user, client id or address without a quota of its own.
 pub const DEFAULT: &str = "*";
@@ -81,22 +85,66 @@ pub async fn limits_of(brokers: &mut impl Brokers, to: To, entity: &Entity) -> R
     Ok(found.map(|quota| quota.limits).unwrap_or_default())
 }
 
-/// A change without a limit removes it. Returns when all running nodes enforce the changes.
-pub async fn alter(brokers: &mut impl Brokers, entity: &Entity, changes: &[(&str, Option<f64>)]) -> Result<()> {
-    let parts = entity.iter().map(|(kind, name)| {
-        EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))
-    });
-    let operations = changes.iter().map(|(key, limit)| {
-        OpData::default().with_key(text(key)).with_value(limit.unwrap_or_default()).with_remove(limit.is_none())
-    });
-    let entry = EntryData::default().with_entity(parts.collect()).with_ops(operations.collect());
-    for result in brokers.call(To::Any, &AlterClientQuotasRequest::default().with_entries(vec![entry])).await?.entries {
-        check_with_message("cannot change the quota", result.error_code, result.error_message.as_deref())?;
+/// The changes of one entity's limits, by Kafka's keys. A key without a limit is removed.
+pub struct Change {
+    pub entity: Entity,
+    pub limits: Vec<(String, Option<f64>)>,
+}
+
+/// An entity may occur once. Returns when all running nodes enforce the changes that were accepted.
+pub async fn alter_all(brokers: &mut impl Brokers, changes: &[Change]) -> Vec<Result<()>> {
+    let mut pieces = Pieces::weighted(changes, LIMITS, |change| change.limits.len().max(1));
+    while let Some(piece) = pieces.next_piece() {
+        pieces.record(alter_piece(brokers, &piece).await);
     }
-    super::await_all(brokers, async |brokers, node| {
-        let has = limits_of(brokers, node, entity).await?;
-        Ok(changes.iter().all(|(key, limit)| has.get(*key).copied() == *limit))
-    })
-    .await;
-    Ok(())
+    let outcomes = pieces.into_outcomes();
+
+    if outcomes.iter().any(|outcome| outcome.is_ok()) {
+        super::await_all(brokers, async |brokers, node| {
+            let listed = list(brokers, node).await?;
+            let has: BTreeMap<_, _> = listed.into_iter().map(|quota| (quota.entity, quota.limits)).collect();
+            Ok(changes.iter().zip(&outcomes).all(|(change, outcome)| outcome.is_err() || change.is_among(&has)))
+        })
+        .await;
+    }
+    outcomes.into_iter().map(|outcome| outcome.map_err(Into::into)).collect()
+}
+
+/// Like [`alter_all`], for one entity.
+pub async fn alter(brokers: &mut impl Brokers, entity: &Entity, limits: &[(&str, Option<f64>)]) -> Result<()> {
+    let limits = limits.iter().map(|(key, limit)| ((*key).to_owned(), *limit)).collect();
+    only(alter_all(brokers, &[Change { entity: entity.clone(), limits }]).await)
+}
+
+async fn alter_piece(
+    brokers: &mut impl Brokers,
+    changes: &[&Change],
+) -> thalweg_client::Result<Vec<thalweg_client::Result<()>>> {
+    let request =
+        AlterClientQuotasRequest::default().with_entries(changes.iter().map(|change| change.entry()).collect());
+    let mut outcomes = BTreeMap::new();
+    for result in brokers.call(To::Any, &request).await?.entries {
+        let parts =
+            result.entity.iter().map(|it| (it.entity_type.to_string(), it.entity_name.as_deref().map(Into::into)));
+        let outcome = check_with_message("cannot change the quota", result.error_code, result.error_message.as_deref());
+        outcomes.insert(parts.collect::<Entity>(), outcome);
+    }
+    Ok(changes.iter().map(|change| outcomes.remove(&change.entity).unwrap_or(Ok(()))).collect())
+}
+
+impl Change {
+    fn entry(&self) -> EntryData {
+        let parts = self.entity.iter().map(|(kind, name)| {
+            EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))
+        });
+        let operations = self.limits.iter().map(|(key, limit)| {
+            OpData::default().with_key(text(key)).with_value(limit.unwrap_or_default()).with_remove(limit.is_none())
+        });
+        EntryData::default().with_entity(parts.collect()).with_ops(operations.collect())
+    }
+
+    fn is_among(&self, quotas: &BTreeMap<Entity, BTreeMap<String, f64>>) -> bool {
+        let has = quotas.get(&self.entity);
+        self.limits.iter().all(|(key, limit)| has.and_then(|has| has.get(key)).copied() == *limit)
+    }
 }

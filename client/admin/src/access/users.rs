@@ -14,13 +14,14 @@ use thalweg_protocol::scram::{Credential, Mechanism};
 use uuid::Uuid;
 
 use super::await_all;
+use crate::lists::{Limits, Pieces};
 use crate::{Error, Result, nodes};
 
 /// With their numbers in Kafka's protocol.
 pub const MECHANISMS: [(Mechanism, i8); 2] = [(Mechanism::Sha256, 1), (Mechanism::Sha512, 2)];
 const ITERATIONS: u32 = 8192;
 
-const IMPORTS_PER_REQUEST: usize = 1000;
+const LIMITS: Limits = Limits::of_items(1000);
 
 pub type Users = BTreeMap<String, Vec<Mechanism>>;
 /// A user's credentials, by the numbers of their mechanisms in Kafka's protocol.
@@ -58,51 +59,54 @@ pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Users> {
     Ok(users.collect())
 }
 
-/// Whether all of a user's credentials have this password. `None` from Kafka, and without the right to alter
-/// the cluster.
-pub async fn has_password(brokers: &mut impl Brokers, user: &str, password: &str) -> Result<Option<bool>> {
-    let Some(salts) = compare(brokers, user, Vec::new()).await? else { return Ok(None) };
-    let stored_keys = salts.into_iter().filter_map(|known| {
-        let mechanism = Mechanism::parse(&known.mechanism)?;
-        Some(Credential::of_password(mechanism, password.as_bytes(), known.salt, known.iterations).stored_key)
+/// For each user and password, whether all of the user's credentials have it. `None` from Kafka, and without the right
+/// to alter the cluster.
+pub async fn have_passwords(brokers: &mut impl Brokers, logins: &[(&str, &str)]) -> Result<Vec<Option<bool>>> {
+    let for_salts: Vec<_> = logins.iter().map(|(user, _)| comparison(user, Vec::new())).collect();
+    let salts = compare(brokers, &for_salts).await?;
+    let Some(salts) = salts.into_iter().collect::<Option<Vec<_>>>() else { return Ok(vec![None; logins.len()]) };
+
+    let mut for_keys = Vec::new();
+    for ((user, password), credentials) in logins.iter().zip(salts) {
+        let stored_keys = credentials.into_iter().filter_map(|known| {
+            let mechanism = Mechanism::parse(&known.mechanism)?;
+            Some(Credential::of_password(mechanism, password.as_bytes(), known.salt, known.iterations).stored_key)
+        });
+        for_keys.push(comparison(user, stored_keys.collect()));
+    }
+    let compared = compare(brokers, &for_keys).await?;
+    Ok(compared.iter().map(|all| all.as_ref().map(|all| !all.is_empty() && all_match(all))).collect())
+}
+
+/// For each user, whether each credential that it has is one of the given ones.
+pub async fn have_only(brokers: &mut impl Brokers, users: &[(&str, &Credentials)]) -> Result<Vec<bool>> {
+    let mut requests = Vec::new();
+    for (user, credentials) in users {
+        requests.push(comparison(user, credentials.values().map(|credential| credential.stored_key.clone()).collect()));
+    }
+    let compared = compare(brokers, &requests).await?;
+    Ok(compared.iter().map(|all| all.as_deref().is_some_and(all_match)).collect())
+}
+
+fn comparison(user: &str, stored_keys: Vec<Vec<u8>>) -> AdminRequest {
+    AdminRequest::ComparePassword { user: user.to_owned(), stored_keys }
+}
+
+async fn compare(
+    brokers: &mut impl Brokers,
+    requests: &[AdminRequest],
+) -> Result<Vec<Option<Vec<ComparedCredential>>>> {
+    let replies = nodes::call_admin_all(brokers, requests).await;
+    let compared = replies.into_iter().map(|reply| match reply {
+        Ok(Some(AdminReply::ComparedPassword(compared))) => Ok(Some(compared)),
+        Ok(_) | Err(Error::Refused { code: ErrorCode::ClusterAuthorizationFailed, .. }) => Ok(None),
+        Err(error) => Err(error),
     });
-    let compared = compare(brokers, user, stored_keys.collect()).await?;
-    Ok(compared.map(|all| !all.is_empty() && all.iter().all(|credential| credential.matches)))
+    compared.collect()
 }
 
-/// Whether each credential that a user has is one of these.
-pub async fn has_only(brokers: &mut impl Brokers, user: &str, credentials: &Credentials) -> Result<bool> {
-    let stored_keys = credentials.values().map(|credential| credential.stored_key.clone()).collect();
-    let compared = compare(brokers, user, stored_keys).await?;
-    Ok(compared.is_some_and(|all| all.iter().all(|credential| credential.matches)))
-}
-
-/// Gives each user exactly these credentials. `known` are the users so far. Returns when all running nodes know them.
-pub async fn import(brokers: &mut impl Brokers, users: &BTreeMap<String, Credentials>, known: &Users) -> Result<()> {
-    // A request may change only one credential of a user.
-    for (mechanism, number) in MECHANISMS {
-        let of_mechanism = users.iter().filter_map(|(name, has)| Some(imported(name, number, has.get(&number)?)));
-        for upsertions in of_mechanism.collect::<Vec<_>>().chunks(IMPORTS_PER_REQUEST) {
-            let request = AlterUserScramCredentialsRequest::default().with_upsertions(upsertions.to_vec());
-            for result in brokers.call_controller(&request).await?.results {
-                let what = format!("cannot import the {} keys of user `{}`", mechanism.name(), result.user);
-                check_with_message(&what, result.error_code, result.error_message.as_deref())?;
-            }
-        }
-    }
-
-    // An old password must not stay valid with another mechanism.
-    for (name, credentials) in users {
-        let Some(has) = known.get(name) else { continue };
-        let imported = mechanisms_of(credentials);
-        remove(brokers, name, |mechanism| has.contains(mechanism) && !imported.contains(mechanism)).await?;
-    }
-    await_all(brokers, async |brokers, node| {
-        let listed = list(brokers, node).await?;
-        Ok(users.iter().all(|(name, credentials)| listed.get(name) == Some(&mechanisms_of(credentials))))
-    })
-    .await;
-    Ok(())
+fn all_match(compared: &[ComparedCredential]) -> bool {
+    compared.iter().all(|credential| credential.matches)
 }
 
 pub fn mechanisms_of(credentials: &Credentials) -> Vec<Mechanism> {
@@ -120,54 +124,121 @@ fn imported(name: &str, mechanism: i8, credential: &Credential) -> ScramCredenti
         .with_unknown_tagged_field(imported_keys::TAG, keys.encode().into())
 }
 
-async fn compare(
-    brokers: &mut impl Brokers,
-    user: &str,
-    stored_keys: Vec<Vec<u8>>,
-) -> Result<Option<Vec<ComparedCredential>>> {
-    match nodes::call_admin(brokers, &AdminRequest::ComparePassword { user: user.to_owned(), stored_keys }).await {
-        Ok(Some(AdminReply::ComparedPassword(compared))) => Ok(Some(compared)),
-        Ok(_) | Err(Error::Refused { code: ErrorCode::ClusterAuthorizationFailed, .. }) => Ok(None),
-        Err(error) => Err(error),
+/// The changes of one user's credentials.
+pub struct Change {
+    user: String,
+    /// In the order of their requests. Deletions come last, so that the user can always log in.
+    edits: Vec<(Mechanism, Edit)>,
+}
+
+enum Edit {
+    Set(ScramCredentialUpsertion),
+    Import(ScramCredentialUpsertion),
+    Delete(ScramCredentialDeletion),
+}
+
+/// The next edit of a user.
+struct Turn<'a> {
+    /// The position of the user's change.
+    position: usize,
+    user: &'a str,
+    mechanism: Mechanism,
+    edit: &'a Edit,
+}
+
+impl Change {
+    /// `has` are the user's mechanisms so far.
+    pub fn password(user: &str, hashes: Hashes, has: &[Mechanism]) -> Self {
+        let edits = hashes.0.into_iter().map(|(mechanism, hash)| (mechanism, Edit::Set(hash.with_name(text(user)))));
+        Self::replacing(user, edits.collect(), has)
+    }
+
+    /// Gives the user exactly these credentials.
+    pub fn import(user: &str, credentials: &Credentials, has: &[Mechanism]) -> Self {
+        let edits = MECHANISMS.into_iter().filter_map(|(mechanism, number)| {
+            Some((mechanism, Edit::Import(imported(user, number, credentials.get(&number)?))))
+        });
+        Self::replacing(user, edits.collect(), has)
+    }
+
+    /// A user exists while it has a credential.
+    pub fn removal(user: &str, mechanisms: &[Mechanism]) -> Self {
+        Self::replacing(user, Vec::new(), mechanisms)
+    }
+
+    /// An old password must not stay valid with another mechanism, so those of `has` without an edit are deleted.
+    fn replacing(user: &str, mut edits: Vec<(Mechanism, Edit)>, has: &[Mechanism]) -> Self {
+        for (mechanism, number) in MECHANISMS {
+            if has.contains(&mechanism) && edits.iter().all(|(edited, _)| *edited != mechanism) {
+                let deletion = ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(number);
+                edits.push((mechanism, Edit::Delete(deletion)));
+            }
+        }
+        Self { user: user.to_owned(), edits }
+    }
+
+    fn is_among(&self, users: &Users) -> bool {
+        let has = users.get(&self.user).map(Vec::as_slice).unwrap_or_default();
+        self.edits.iter().all(|(mechanism, edit)| has.contains(mechanism) != matches!(edit, Edit::Delete(_)))
     }
 }
 
-/// `has` are the user's mechanisms so far. Returns when all running nodes know the user.
-pub async fn set_password(brokers: &mut impl Brokers, name: &str, hashes: Hashes, has: &[Mechanism]) -> Result<()> {
-    let wanted: Vec<_> = hashes.0.iter().map(|(mechanism, _)| *mechanism).collect();
+/// A user may occur once, and its change ends at its first refusal. Returns when all running nodes show the changes
+/// that were accepted.
+pub async fn alter(brokers: &mut impl Brokers, changes: &[Change]) -> Vec<Result<()>> {
+    let mut refusals = BTreeMap::<usize, thalweg_client::Error>::new();
     // A request may change only one credential of a user.
-    for (_, upsertion) in hashes.0 {
-        let upsertions = vec![upsertion.with_name(text(name))];
-        alter(brokers, name, &AlterUserScramCredentialsRequest::default().with_upsertions(upsertions)).await?;
+    for round in 0..MECHANISMS.len() {
+        let mut turns = Vec::new();
+        for (position, change) in changes.iter().enumerate() {
+            if let Some((mechanism, edit)) = change.edits.get(round)
+                && !refusals.contains_key(&position)
+            {
+                turns.push(Turn { position, user: &change.user, mechanism: *mechanism, edit });
+            }
+        }
+
+        let mut pieces = Pieces::new(&turns, LIMITS);
+        while let Some(piece) = pieces.next_piece() {
+            pieces.record(alter_piece(brokers, &piece).await);
+        }
+        for (turn, outcome) in turns.iter().zip(pieces.into_outcomes()) {
+            refusals.extend(outcome.err().map(|error| (turn.position, error)));
+        }
     }
-    // The old password must not stay valid with another mechanism.
-    remove(brokers, name, |mechanism| has.contains(mechanism) && !wanted.contains(mechanism)).await?;
-    await_all(brokers, async |brokers, node| {
-        Ok(list(brokers, node).await?.get(name).is_some_and(|has| wanted.iter().all(|it| has.contains(it))))
-    })
-    .await;
-    Ok(())
+
+    if refusals.len() < changes.len() {
+        await_all(brokers, async |brokers, node| {
+            let listed = list(brokers, node).await?;
+            let mut numbered = changes.iter().enumerate();
+            Ok(numbered.all(|(position, change)| refusals.contains_key(&position) || change.is_among(&listed)))
+        })
+        .await;
+    }
+    (0..changes.len()).map(|position| refusals.remove(&position).map_or(Ok(()), |error| Err(error.into()))).collect()
 }
 
-/// Returns when no running node knows the user.
-pub async fn delete(brokers: &mut impl Brokers, name: &str, has: &[Mechanism]) -> Result<()> {
-    remove(brokers, name, |mechanism| has.contains(mechanism)).await?;
-    await_all(brokers, async |brokers, node| Ok(!list(brokers, node).await?.contains_key(name))).await;
-    Ok(())
-}
-
-pub async fn remove(brokers: &mut impl Brokers, name: &str, is_removed: impl Fn(&Mechanism) -> bool) -> Result<()> {
-    for (_, number) in MECHANISMS.iter().filter(|(mechanism, _)| is_removed(mechanism)) {
-        let deletion = ScramCredentialDeletion::default().with_name(text(name)).with_mechanism(*number);
-        alter(brokers, name, &AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;
+async fn alter_piece(
+    brokers: &mut impl Brokers,
+    turns: &[&Turn<'_>],
+) -> thalweg_client::Result<Vec<thalweg_client::Result<()>>> {
+    let mut request = AlterUserScramCredentialsRequest::default();
+    for turn in turns {
+        match turn.edit {
+            Edit::Set(upsertion) | Edit::Import(upsertion) => request.upsertions.push(upsertion.clone()),
+            Edit::Delete(deletion) => request.deletions.push(deletion.clone()),
+        }
     }
-    Ok(())
-}
+    let results = brokers.call_controller(&request).await?.results;
 
-async fn alter(brokers: &mut impl Brokers, name: &str, request: &AlterUserScramCredentialsRequest) -> Result<()> {
-    let what = format!("cannot change user `{name}`");
-    for result in brokers.call_controller(request).await?.results {
-        check_with_message(&what, result.error_code, result.error_message.as_deref())?;
-    }
-    Ok(())
+    let by_user: BTreeMap<_, _> = results.iter().map(|result| (result.user.as_str(), result)).collect();
+    let outcomes = turns.iter().map(|turn| {
+        let Some(result) = by_user.get(turn.user) else { return Ok(()) };
+        let what = match turn.edit {
+            Edit::Import(_) => format!("cannot import the {} keys of user `{}`", turn.mechanism.name(), turn.user),
+            Edit::Set(_) | Edit::Delete(_) => format!("cannot change user `{}`", turn.user),
+        };
+        check_with_message(&what, result.error_code, result.error_message.as_deref())
+    });
+    Ok(outcomes.collect())
 }

@@ -7,6 +7,7 @@ use thalweg_client::consumer::Until;
 use thalweg_client::metadata::Topic;
 
 use super::retention::Cut;
+use crate::extents::Extents;
 use crate::sizes::Sizes;
 use crate::{Result, trim};
 
@@ -19,22 +20,58 @@ pub(super) enum Expiring {
     Uncountable,
 }
 
-pub(super) async fn expiring(brokers: &mut impl Brokers, topic: &Topic, cut: &Cut, now_ms: i64) -> Result<Expiring> {
-    let stored = records(brokers, topic, Until { end: true, ..Until::default() }).await?;
-    let total = stored.iter().sum();
+/// Counts for each topic and its cut.
+pub(super) async fn expiring(
+    brokers: &mut impl Brokers,
+    cuts: &[(&Topic, &Cut)],
+    now_ms: i64,
+) -> Vec<Result<Expiring>> {
+    let topics: Vec<&Topic> = cuts.iter().map(|(topic, _)| *topic).collect();
+    let mut extents = Extents::look_up(brokers, &topics).await;
+
+    let mut times = Vec::new();
+    let mut sized = Vec::new();
+    for &(topic, cut) in cuts {
+        if !stored(topic, &extents).is_ok_and(|stored| stored.iter().any(|records| *records > 0)) {
+            continue;
+        }
+        times.extend(time_of(cut, now_ms).map(|unix_ms| (topic, unix_ms)));
+        if matches!(cut, Cut::Size { is_tiered: false, .. }) {
+            sized.push(topic);
+        }
+    }
+    extents.look_up_times(brokers, &times).await;
+    let sizes = Sizes::of_topics(brokers, &sized).await;
+
+    cuts.iter().map(|(topic, cut)| count(topic, cut, &extents, &sizes, now_ms)).collect()
+}
+
+/// The time before which a cut reaches records.
+fn time_of(cut: &Cut, now_ms: i64) -> Option<i64> {
+    match *cut {
+        Cut::Age { limit_ms } => Some((now_ms + NEXT_CHECK_MS).saturating_sub_unsigned(limit_ms)),
+        Cut::CompactionLag { before_ms } => Some(now_ms.saturating_sub_unsigned(before_ms)),
+        _ => None,
+    }
+}
+
+fn count(topic: &Topic, cut: &Cut, extents: &Extents, sizes: &Result<Sizes>, now_ms: i64) -> Result<Expiring> {
+    let stored = stored(topic, extents)?;
+    let total: u64 = stored.iter().sum();
     if total == 0 {
         return Ok(Expiring::Records(0));
     }
 
+    let older = || -> Result<u64> {
+        let until = Until { unix_ms: time_of(cut, now_ms), ..Until::default() };
+        Ok(records(topic, extents, until)?.iter().sum())
+    };
     match *cut {
-        Cut::Age { limit_ms } => {
-            let expired = older_than(brokers, topic, limit_ms, now_ms + NEXT_CHECK_MS).await?;
-            Ok(Expiring::Records(expired))
+        Cut::Age { .. } => Ok(Expiring::Records(older()?)),
+        Cut::Size { limit_bytes, is_tiered: false } => {
+            Ok(beyond_size(topic, &stored, sizes.as_ref().map_err(Clone::clone)?, limit_bytes))
         }
-        Cut::Size { limit_bytes, is_tiered: false } => beyond_size(brokers, topic, &stored, limit_bytes).await,
-        Cut::CompactionLag { before_ms } if older_than(brokers, topic, before_ms, now_ms).await? >= total => {
-            Ok(Expiring::Records(0))
-        }
+        Cut::CompactionLag { .. } if older()? >= total => Ok(Expiring::Records(0)),
         // A drive's sizes lack the remote segments, and only a scan finds the repeated keys and the tombstones.
         Cut::Size { is_tiered: true, .. }
         | Cut::Compaction
@@ -46,28 +83,24 @@ pub(super) async fn expiring(brokers: &mut impl Brokers, topic: &Topic, cut: &Cu
 }
 
 /// The number of records before a point, for each partition in the topic's order.
-async fn records(brokers: &mut impl Brokers, topic: &Topic, until: Until) -> Result<Vec<u64>> {
-    let cuts = trim::plan(brokers, topic, until).await?;
+fn records(topic: &Topic, extents: &Extents, until: Until) -> Result<Vec<u64>> {
+    let cuts = trim::cuts(topic, extents, until)?;
     Ok(cuts.iter().map(|cut| cut.after.abs_diff(cut.before)).collect())
 }
 
-async fn older_than(brokers: &mut impl Brokers, topic: &Topic, age_ms: u64, at_ms: i64) -> Result<u64> {
-    let until = Until { unix_ms: Some(at_ms.saturating_sub_unsigned(age_ms)), ..Until::default() };
-    Ok(records(brokers, topic, until).await?.iter().sum())
+fn stored(topic: &Topic, extents: &Extents) -> Result<Vec<u64>> {
+    records(topic, extents, Until { end: true, ..Until::default() })
 }
 
 /// Assumes that a partition's records have one size.
-async fn beyond_size(brokers: &mut impl Brokers, topic: &Topic, stored: &[u64], limit_bytes: u64) -> Result<Expiring> {
-    let partitions: Vec<_> = topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)).collect();
-    let sizes = Sizes::of_leaders(brokers, &partitions).await?;
-
+fn beyond_size(topic: &Topic, stored: &[u64], sizes: &Sizes, limit_bytes: u64) -> Expiring {
     let mut expired = 0;
     for (partition, records) in topic.partitions.iter().zip(stored) {
-        let Some(size_bytes) = sizes.on_leader(&topic.name, partition) else { return Ok(Expiring::Uncountable) };
+        let Some(size_bytes) = sizes.on_leader(&topic.name, partition) else { return Expiring::Uncountable };
         if size_bytes > limit_bytes {
             let kept = u128::from(*records) * u128::from(limit_bytes) / u128::from(size_bytes);
             expired += records - kept as u64;
         }
     }
-    Ok(Expiring::Records(expired))
+    Expiring::Records(expired)
 }

@@ -1,53 +1,89 @@
-//! Commits a group's new offsets without a member id. Brokers allow this while the group is empty.
+//! Commits groups' new offsets without a member id. Brokers allow this while a group is empty.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
-use thalweg_client::coordinator::Key;
-use thalweg_client::{Brokers, check, text, topic_name};
-use thalweg_protocol::error::ErrorCode;
+use thalweg_client::coordinator::{KEYS_PER_REQUEST_MAX, Key};
+use thalweg_client::{Brokers, Result, To, check, text, topic_name};
+use thalweg_protocol::Request;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::{GroupId, OffsetCommitRequest, OffsetCommitResponse};
 
 use super::reset::Change;
-use crate::{Error, Result};
+use crate::coordinators::{Routing, pick};
+use crate::lists::{Limits, Pieces};
 
-pub(super) async fn commit(brokers: &mut impl Brokers, group: &str, changes: &[Change]) -> Result<()> {
-    let answer = brokers.call_coordinator(Key::Group(group), &request(group, changes), code_of).await?;
-    for (topic, partition) in answer.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)))
-    {
-        // The coordinator's errors for a commit without a member id, in a group that has members.
-        if let Some(code @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) =
-            ErrorCode::from_code(partition.error_code)
-        {
-            return Err(Error::GroupRejoined { group: group.to_owned(), code });
+/// One group's new offsets.
+#[derive(Clone, Copy)]
+pub(super) struct Commit<'a> {
+    pub(super) group: &'a str,
+    pub(super) changes: &'a [Change],
+}
+
+/// A request that sets the offsets of a single group.
+pub(super) trait CommitRequest: Request {
+    fn of(group: &str, changes: &[Change]) -> Self;
+
+    /// The first error.
+    fn check(group: &str, answer: &Self::Response) -> Result<()>;
+}
+
+/// The requests take no list of groups, so those for one coordinator are in flight together.
+pub(super) async fn send<Q: CommitRequest>(brokers: &mut impl Brokers, commits: &[Commit<'_>]) -> Vec<Result<()>> {
+    let keys: Vec<Key<'_>> = commits.iter().map(|commit| Key::Group(commit.group)).collect();
+    let mut routing = Routing::new(keys, Instant::now() + brokers.timeout());
+    while let Some(by_node) = routing.next_round(brokers).await {
+        for (node, positions) in by_node {
+            let own: Vec<Commit<'_>> = pick(commits, &positions).into_iter().copied().collect();
+            let mut pieces = Pieces::new(&own, Limits::of_items(KEYS_PER_REQUEST_MAX));
+            while let Some(piece) = pieces.next_piece() {
+                pieces.record(send_piece::<Q>(brokers, To::Node(node), &piece).await);
+            }
+            routing.record(&positions, pieces.into_outcomes());
         }
-        let (index, topic) = (partition.partition_index, &topic.name.0);
-        check(&format!("cannot reset the offset of partition {index} of topic `{topic}`"), partition.error_code)?;
     }
-    Ok(())
+    routing.into_outcomes()
 }
 
-fn request(group: &str, changes: &[Change]) -> OffsetCommitRequest {
-    let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for change in changes {
-        let partition = OffsetCommitRequestPartition::default()
-            .with_partition_index(change.partition)
-            .with_committed_offset(change.after)
-            .with_committed_leader_epoch(-1)
-            .with_committed_metadata(Some(text("")));
-        topics.entry(&change.topic).or_default().push(partition);
-    }
-    let topics = topics.into_iter().map(|(topic, partitions)| {
-        OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions)
-    });
-    OffsetCommitRequest::default()
-        .with_group_id(GroupId(text(group)))
-        .with_generation_id_or_member_epoch(-1)
-        .with_topics(topics.collect())
+async fn send_piece<Q: CommitRequest>(
+    brokers: &mut impl Brokers,
+    to: To,
+    commits: &[&Commit<'_>],
+) -> Result<Vec<Result<()>>> {
+    let requests: Vec<Q> = commits.iter().map(|commit| Q::of(commit.group, commit.changes)).collect();
+    let answers = brokers.call_all(to, &requests).await?;
+    Ok(commits.iter().zip(&answers).map(|(commit, answer)| Q::check(commit.group, answer)).collect())
 }
 
-/// The first error. An error of the whole group is repeated for every partition.
-fn code_of(answer: &OffsetCommitResponse) -> i16 {
-    let codes = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
-    codes.into_iter().find(|code| *code != ErrorCode::None.code()).unwrap_or(0)
+impl CommitRequest for OffsetCommitRequest {
+    fn of(group: &str, changes: &[Change]) -> Self {
+        let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
+        for change in changes {
+            let partition = OffsetCommitRequestPartition::default()
+                .with_partition_index(change.partition)
+                .with_committed_offset(change.after)
+                .with_committed_leader_epoch(-1)
+                .with_committed_metadata(Some(text("")));
+            topics.entry(&change.topic).or_default().push(partition);
+        }
+        let topics = topics.into_iter().map(|(topic, partitions)| {
+            OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions)
+        });
+        Self::default()
+            .with_group_id(GroupId(text(group)))
+            .with_generation_id_or_member_epoch(-1)
+            .with_topics(topics.collect())
+    }
+
+    /// An error of the whole group is repeated for every partition.
+    fn check(_: &str, answer: &OffsetCommitResponse) -> Result<()> {
+        for topic in &answer.topics {
+            for partition in &topic.partitions {
+                let index = partition.partition_index;
+                let what = format!("cannot reset the offset of partition {index} of topic `{}`", topic.name.0);
+                check(&what, partition.error_code)?;
+            }
+        }
+        Ok(())
+    }
 }

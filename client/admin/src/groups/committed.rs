@@ -1,20 +1,18 @@
-//! The offsets that a group has committed.
+//! The offsets that groups have committed.
 
 use std::collections::BTreeMap;
 
-use thalweg_client::coordinator::Key;
 use thalweg_client::metadata::known;
-use thalweg_client::{Brokers, To, check, text};
+use thalweg_client::{Brokers, check};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use thalweg_protocol::messages::{GroupId, OffsetFetchRequest, OffsetFetchResponse};
+use thalweg_protocol::messages::{DescribeShareGroupOffsetsRequest, OffsetFetchRequest, OffsetFetchResponse};
 
-use super::share_offsets;
+use super::{answer_of, ids};
 use crate::Result;
-
-/// From this version on, one request asks for several groups (KIP-709).
-const VERSION_WITH_GROUPS: i16 = 8;
+use crate::coordinators::{ListRequest, ask};
+use crate::lists::only;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
@@ -28,52 +26,91 @@ pub struct Committed {
 /// By topic and partition.
 pub type Offsets = BTreeMap<(String, i32), Committed>;
 
-/// The offsets of a group of any type.
+/// A group of any type.
+#[derive(Clone, Copy)]
+pub struct Reader<'a> {
+    pub group: &'a str,
+    pub is_share: bool,
+}
+
+/// Everything that each group has committed. A consumer group that does not exist has committed nothing.
+pub async fn of_groups(brokers: &mut impl Brokers, readers: &[Reader<'_>]) -> Vec<Result<Offsets>> {
+    let mut share_groups = Vec::new();
+    let mut others = Vec::new();
+    for reader in readers {
+        let names = if reader.is_share { &mut share_groups } else { &mut others };
+        names.push(reader.group);
+    }
+
+    let of_share_groups = ask::<DescribeShareGroupOffsetsRequest>(brokers, &share_groups).await;
+    let of_others = ask::<OffsetFetchRequest>(brokers, &others).await;
+    let offsets = readers.iter().map(|reader| {
+        let answers = if reader.is_share { &of_share_groups } else { &of_others };
+        answer_of(answers, reader.group).cloned()
+    });
+    offsets.collect()
+}
+
+/// Like [`of_groups`], for one group.
 pub async fn of(brokers: &mut impl Brokers, group: &str, is_share: bool) -> Result<Offsets> {
-    if is_share { share_offsets::fetch(brokers, group).await } else { fetch(brokers, group).await }
+    only(of_groups(brokers, &[Reader { group, is_share }]).await)
 }
 
-/// Everything that a group has committed. A group that does not exist has committed nothing.
-async fn fetch(brokers: &mut impl Brokers, group: &str) -> Result<Offsets> {
-    let id = GroupId(text(group));
-    let several = brokers.version::<OffsetFetchRequest>(To::Any).await? >= VERSION_WITH_GROUPS;
-    let request = if several {
-        let wanted = OffsetFetchRequestGroup::default().with_group_id(id).with_member_epoch(-1).with_topics(None);
-        OffsetFetchRequest::default().with_groups(vec![wanted])
-    } else {
-        OffsetFetchRequest::default().with_group_id(id).with_topics(None)
-    };
-    let answer = brokers.call_coordinator(Key::Group(group), &request, code_of).await?;
-    if code_of(&answer) == ErrorCode::GroupIdNotFound.code() {
-        return Ok(Offsets::new());
-    }
-    check(&format!("cannot fetch the offsets of group `{group}`"), code_of(&answer))?;
-    read(group, &answer)
-}
-
-fn code_of(answer: &OffsetFetchResponse) -> i16 {
-    answer.groups.first().map_or(answer.error_code, |group| group.error_code)
-}
-
-/// Versions before 8 have the topics at the top level. An offset of -1 means none.
-fn read(group: &str, answer: &OffsetFetchResponse) -> Result<Offsets> {
-    let mut offsets = Offsets::new();
-    macro_rules! add {
-        ($topics:expr) => {
-            for (topic, at) in
-                $topics.flat_map(|topic| topic.partitions.iter().map(move |at| (topic.name.as_str(), at)))
-            {
-                let context = format!("group `{group}`: cannot fetch the offset of {topic}-{}", at.partition_index);
-                check(&context, at.error_code)?;
-                let metadata = at.metadata.as_ref().filter(|text| !text.is_empty()).map(StrBytes::to_string);
-                let leader_epoch = known(at.committed_leader_epoch);
-                let committed =
-                    known(at.committed_offset).map(|offset| Committed { offset, leader_epoch, metadata, lag: None });
-                offsets.extend(committed.map(|committed| ((topic.to_owned(), at.partition_index), committed)));
+/// The offsets in a group's part of a response, whose types differ between versions. An offset of -1 means none.
+macro_rules! offsets_in {
+    ($group:expr, $part:expr) => {
+        check_group($group, $part.error_code).and_then(|()| {
+            let mut offsets = Offsets::new();
+            for topic in &$part.topics {
+                let name = topic.name.as_str();
+                for at in &topic.partitions {
+                    let context =
+                        format!("group `{}`: cannot fetch the offset of {name}-{}", $group, at.partition_index);
+                    check(&context, at.error_code)?;
+                    let Some(offset) = known(at.committed_offset) else { continue };
+                    let metadata = at.metadata.as_ref().filter(|text| !text.is_empty()).map(StrBytes::to_string);
+                    let leader_epoch = known(at.committed_leader_epoch);
+                    let committed = Committed { offset, leader_epoch, metadata, lag: None };
+                    offsets.insert((name.to_owned(), at.partition_index), committed);
+                }
             }
-        };
+            Ok(offsets)
+        })
+    };
+}
+
+impl ListRequest for OffsetFetchRequest {
+    type Answer = Offsets;
+
+    /// KIP-709
+    const VERSION_WITH_LIST: i16 = 8;
+
+    fn naming(groups: &[&str], version: i16) -> Self {
+        let mut ids = ids(groups).into_iter();
+        if version < Self::VERSION_WITH_LIST {
+            return Self::default().with_group_id(ids.next().unwrap_or_default()).with_topics(None);
+        }
+        let wanted =
+            ids.map(|id| OffsetFetchRequestGroup::default().with_group_id(id).with_member_epoch(-1).with_topics(None));
+        Self::default().with_groups(wanted.collect())
     }
-    add!(answer.groups.iter().flat_map(|group| &group.topics));
-    add!(answer.topics.iter());
-    Ok(offsets)
+
+    fn answers(response: OffsetFetchResponse, groups: &[&str]) -> Vec<(String, thalweg_client::Result<Offsets>)> {
+        // Versions without a list have the group's part at the top level.
+        if let ([group], []) = (groups, response.groups.as_slice()) {
+            return vec![((*group).to_owned(), offsets_in!(*group, response))];
+        }
+        let answers = response.groups.iter().map(|part| {
+            let group = part.group_id.as_str();
+            (group.to_owned(), offsets_in!(group, part))
+        });
+        answers.collect()
+    }
+}
+
+fn check_group(group: &str, code: i16) -> thalweg_client::Result<()> {
+    if code == ErrorCode::GroupIdNotFound.code() {
+        return Ok(());
+    }
+    check(&format!("cannot fetch the offsets of group `{group}`"), code)
 }

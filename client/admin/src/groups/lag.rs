@@ -5,13 +5,16 @@ use std::ops::Range;
 
 use serde::Serialize;
 use thalweg_client::Brokers;
-use thalweg_client::offsets::{Moment, TopicOffsets};
+use thalweg_client::metadata::NamedTopics;
+use thalweg_client::offsets::{self, Moment, OffsetsByTopic, TopicOffsets};
 use thalweg_protocol::ErrorCode;
 
-use super::committed::{self, Offsets};
+use super::committed::{self, Offsets, Reader};
 use super::members::{self, Described};
 use super::{Listed, SHARE};
 use crate::Result;
+use crate::extents::{Extent, Extents};
+use crate::lists::merge;
 
 #[derive(Debug, Default, Serialize)]
 pub struct GroupLag {
@@ -96,7 +99,7 @@ impl GroupLag {
     }
 
     /// Notes the records of a topic that the lag does not show, or does not explain.
-    fn examine(&mut self, topic: &str, logs: &Logs, committed: &Offsets) {
+    fn examine(&mut self, topic: &str, logs: &Logs<'_>, committed: &Offsets) {
         for &partition in &logs.partitions {
             let Ok(log) = logs.extent(partition) else { continue };
             let stretch = |offsets: Range<i64>| {
@@ -113,93 +116,108 @@ impl GroupLag {
             };
 
             self.deleted_unread.extend(stretch(missed(commit.offset, log.start)));
-            let stable = logs.stables.get(partition).ok().filter(|stable| commit.offset <= *stable);
+            let stable = logs.stables.and_then(|stables| stables.get(partition).ok());
+            let stable = stable.filter(|stable| commit.offset <= *stable);
             self.after_open_transaction.extend(stable.and_then(|stable| stretch(stable..log.end)));
         }
     }
 }
 
 /// The offsets of a topic's partitions. A deleted topic has none.
-#[derive(Default)]
-struct Logs {
+struct Logs<'a> {
     partitions: Vec<i32>,
-    starts: TopicOffsets,
-    ends: TopicOffsets,
-    /// Read after the ends, so one lies before its end only if a transaction is open.
-    stables: TopicOffsets,
+    offsets: Extent<'a>,
+    /// Brokers before Kafka 0.11 have no transactions, and refuse their lookup.
+    stables: Option<&'a TopicOffsets>,
 }
 
-impl Logs {
+impl Logs<'_> {
     fn extent(&self, partition: i32) -> thalweg_client::Result<Range<i64>> {
-        Ok(self.starts.get(partition)?..self.ends.get(partition)?)
+        Ok(self.offsets.starts.get(partition)?..self.offsets.ends.get(partition)?)
     }
 }
 
-/// Measures the lag of several groups, and looks each topic up once.
-#[derive(Default)]
-pub struct Meter {
-    by_topic: BTreeMap<String, Logs>,
+/// The offsets of all topics that the groups read.
+struct Survey {
+    topics: NamedTopics,
+    extents: Extents,
+    /// Read after the ends, so one lies before its end only if a transaction is open.
+    stables: OffsetsByTopic,
 }
 
-impl Meter {
-    /// The lag in these topics, or with none in all.
-    pub async fn lag(&mut self, brokers: &mut impl Brokers, listed: &Listed, topics: &[String]) -> Result<GroupLag> {
-        let described = members::describe(brokers, listed).await?;
-        self.lag_of(brokers, &described, topics).await
+/// The lag of each group in these topics, or with none in all.
+pub async fn of_listed(brokers: &mut impl Brokers, groups: &[&Listed], topics: &[String]) -> Vec<Result<GroupLag>> {
+    let described = members::describe(brokers, groups).await;
+    let found: Vec<&Described> = described.iter().flatten().collect();
+    let lags = of_described(brokers, &found, topics).await;
+    merge(described, lags)
+}
+
+/// Like [`of_listed`], for groups that are described already.
+pub async fn of_described(
+    brokers: &mut impl Brokers,
+    groups: &[&Described],
+    topics: &[String],
+) -> Vec<Result<GroupLag>> {
+    let readers: Vec<Reader<'_>> =
+        groups.iter().map(|described| Reader { group: &described.group, is_share: described.kind == SHARE }).collect();
+    let committed = committed::of_groups(brokers, &readers).await;
+
+    let mut names = BTreeSet::new();
+    for (described, committed) in groups.iter().zip(&committed) {
+        if let Ok(committed) = committed {
+            names.extend(shown(described, committed, topics).into_keys());
+        }
+    }
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let survey = Survey::of(brokers, &names).await;
+
+    groups.iter().zip(committed).map(|(described, committed)| survey.lag_of(described, &committed?, topics)).collect()
+}
+
+impl Survey {
+    async fn of(brokers: &mut impl Brokers, names: &[&str]) -> Self {
+        let topics = brokers.topics_named(names).await;
+        let found = topics.found();
+        let extents = Extents::look_up(brokers, &found).await;
+        let stables = offsets::of_topics(brokers, &found, Moment::Latest { read_committed: true }).await;
+        Self { topics, extents, stables }
     }
 
-    /// Like [`Self::lag`], for a group that is described already.
-    pub async fn lag_of(
-        &mut self,
-        brokers: &mut impl Brokers,
-        described: &Described,
-        topics: &[String],
-    ) -> Result<GroupLag> {
-        let committed = committed::of(brokers, &described.group, described.kind == SHARE).await?;
+    fn logs(&self, name: &str) -> Result<Logs<'_>> {
+        let partitions = match self.topics.get(name) {
+            Ok(topic) => topic.partitions.iter().map(|partition| partition.index).collect(),
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => Vec::new(),
+            Err(error) => return Err(error.into()),
+        };
+        Ok(Logs { partitions, offsets: self.extents.of(name, None)?, stables: self.stables.of(name).ok() })
+    }
+
+    fn lag_of(&self, described: &Described, committed: &Offsets, topics: &[String]) -> Result<GroupLag> {
         let mut lag =
             GroupLag { group: described.group.clone(), state: described.state.clone(), ..GroupLag::default() };
-        for (topic, mut partitions) in shown(described, &committed) {
-            if topics.is_empty() || topics.contains(&topic) {
-                let logs = self.logs(brokers, &topic).await?;
-                lag.examine(&topic, logs, &committed);
-                // One that does not answer may have records without a commit.
-                partitions.extend(logs.partitions.iter().filter(|partition| logs.extent(**partition).is_err()));
-                let row = |partition| row(described, &committed, topic.clone(), partition, logs.extent(partition));
-                lag.partitions.extend(partitions.into_iter().map(row));
-            }
+        for (topic, mut partitions) in shown(described, committed, topics) {
+            let logs = self.logs(&topic)?;
+            lag.examine(&topic, &logs, committed);
+            // One that does not answer may have records without a commit.
+            partitions.extend(logs.partitions.iter().filter(|partition| logs.extent(**partition).is_err()));
+            let row = |partition| row(described, committed, topic.clone(), partition, logs.extent(partition));
+            lag.partitions.extend(partitions.into_iter().map(row));
         }
         lag.lag = lag.partitions.iter().filter_map(|row| row.lag).sum();
         Ok(lag)
     }
-
-    async fn logs(&mut self, brokers: &mut impl Brokers, name: &str) -> Result<&Logs> {
-        if !self.by_topic.contains_key(name) {
-            match brokers.topic(name).await {
-                Ok(topic) => {
-                    let starts = brokers.offsets(&topic, Moment::Earliest).await?;
-                    let ends = brokers.offsets(&topic, Moment::Latest { read_committed: false }).await?;
-                    // Brokers before Kafka 0.11 have no transactions, and refuse this.
-                    let stables =
-                        brokers.offsets(&topic, Moment::Latest { read_committed: true }).await.unwrap_or_default();
-                    let partitions = topic.partitions.iter().map(|partition| partition.index).collect();
-                    self.by_topic.insert(name.to_owned(), Logs { partitions, starts, ends, stables });
-                }
-                Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(self.by_topic.entry(name.to_owned()).or_default())
-    }
 }
 
-/// The partitions that have a committed offset or are assigned.
-fn shown(described: &Described, committed: &Offsets) -> BTreeMap<String, BTreeSet<i32>> {
+/// The partitions that have a committed offset or are assigned, in these topics or with none in all.
+fn shown(described: &Described, committed: &Offsets, topics: &[String]) -> BTreeMap<String, BTreeSet<i32>> {
     let assigned = described.members.iter().flat_map(|member| &member.assigned);
     let assigned = assigned.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.clone(), *index)));
-    let mut by_topic = BTreeMap::<_, BTreeSet<_>>::new();
+    let mut by_topic = BTreeMap::<String, BTreeSet<i32>>::new();
     for (topic, partition) in committed.keys().cloned().chain(assigned) {
         by_topic.entry(topic).or_default().insert(partition);
     }
+    by_topic.retain(|topic, _| topics.is_empty() || topics.contains(topic));
     by_topic
 }
 

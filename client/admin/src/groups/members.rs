@@ -2,17 +2,23 @@
 
 use bytes::Bytes;
 use serde::Serialize;
-use thalweg_client::coordinator::Key;
 use thalweg_client::group::{decode_assignment, decode_subscribed_topics};
 use thalweg_client::{Brokers, check_with_message, text};
 use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::consumer_group_describe_response::DescribedGroup as ConsumerGroup;
+use thalweg_protocol::messages::describe_groups_response::DescribedGroup as ClassicGroup;
+use thalweg_protocol::messages::share_group_describe_response::DescribedGroup as ShareGroup;
+use thalweg_protocol::messages::streams_group_describe_response::DescribedGroup as StreamsGroup;
 use thalweg_protocol::messages::{
-    ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, ShareGroupDescribeRequest,
-    StreamsGroupDescribeRequest,
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
 };
 
-use super::Listed;
-use crate::{Error, Result};
+use super::{CLASSIC, Listed, SHARE, answer_of, ids};
+use crate::Result;
+use crate::coordinators::{ListRequest, ask};
+
+const CONSUMER: &str = "Consumer";
+const STREAMS: &str = "Streams";
 
 /// A group as its coordinator describes it.
 #[derive(Debug, Serialize)]
@@ -56,16 +62,54 @@ impl Member {
     }
 }
 
-pub async fn describe(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described> {
-    match listed.kind.as_str() {
-        "Classic" => classic(brokers, listed).await,
-        "Consumer" => consumer(brokers, listed).await,
-        "Share" => share(brokers, listed).await,
-        "Streams" => streams(brokers, listed).await,
+pub async fn describe(brokers: &mut impl Brokers, groups: &[&Listed]) -> Vec<Result<Described>> {
+    let classics = ask::<DescribeGroupsRequest>(brokers, &names_of(groups, CLASSIC)).await;
+    let consumers = ask::<ConsumerGroupDescribeRequest>(brokers, &names_of(groups, CONSUMER)).await;
+    let shares = ask::<ShareGroupDescribeRequest>(brokers, &names_of(groups, SHARE)).await;
+    let applications = ask::<StreamsGroupDescribeRequest>(brokers, &names_of(groups, STREAMS)).await;
+
+    let described = groups.iter().map(|listed| match listed.kind.as_str() {
+        CLASSIC => answer_of(&classics, &listed.group).map(|group| classic(listed, group)),
+        CONSUMER => answer_of(&consumers, &listed.group).map(|group| consumer(listed, group)),
+        SHARE => answer_of(&shares, &listed.group).map(|group| share(listed, group)),
+        STREAMS => answer_of(&applications, &listed.group).map(|group| streams(listed, group)),
         // Members of other types have no partition assignments, but the group may have offsets.
         _ => Ok(base(listed, &text(listed.state.as_deref().unwrap_or_default()))),
-    }
+    });
+    described.collect()
 }
+
+fn names_of<'a>(groups: &[&'a Listed], kind: &str) -> Vec<&'a str> {
+    groups.iter().filter(|listed| listed.kind == kind).map(|listed| listed.group.as_str()).collect()
+}
+
+/// The four requests and their responses have the same shape, and no common type.
+macro_rules! describes {
+    ($request:ty, $with_ids:ident, $group:ty) => {
+        impl ListRequest for $request {
+            type Answer = $group;
+
+            fn naming(groups: &[&str], _: i16) -> Self {
+                Self::default().$with_ids(ids(groups))
+            }
+
+            fn answers(response: Self::Response, _: &[&str]) -> Vec<(String, thalweg_client::Result<$group>)> {
+                let answers = response.groups.into_iter().map(|group| {
+                    let name = group.group_id.as_str().to_owned();
+                    let context = format!("cannot describe group `{name}`");
+                    let checked = check_with_message(&context, group.error_code, group.error_message.as_deref());
+                    (name, checked.map(|()| group))
+                });
+                answers.collect()
+            }
+        }
+    };
+}
+
+describes!(DescribeGroupsRequest, with_groups, ClassicGroup);
+describes!(ConsumerGroupDescribeRequest, with_group_ids, ConsumerGroup);
+describes!(ShareGroupDescribeRequest, with_group_ids, ShareGroup);
+describes!(StreamsGroupDescribeRequest, with_group_ids, StreamsGroup);
 
 fn base(listed: &Listed, state: &StrBytes) -> Described {
     Described {
@@ -81,12 +125,7 @@ fn base(listed: &Listed, state: &StrBytes) -> Described {
     }
 }
 
-async fn classic(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described> {
-    let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text(&listed.group))]);
-    let group = ask(brokers, listed, &request, |answer| {
-        answer.groups.first().map(|group| (group, group.error_code, group.error_message.as_ref()))
-    })
-    .await?;
+fn classic(listed: &Listed, group: &ClassicGroup) -> Described {
     let consumers = group.protocol_type.as_str() == "consumer";
     let members = group.members.iter().map(|member| Member {
         member: member.member_id.to_string(),
@@ -97,19 +136,14 @@ async fn classic(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describe
         assigned: if consumers { read_assignment(&member.member_assignment) } else { Vec::new() },
         subscribed: if consumers { decode_subscribed_topics(&member.member_metadata) } else { None },
     });
-    Ok(Described {
+    Described {
         assignor: (!group.protocol_data.is_empty()).then(|| group.protocol_data.to_string()),
         members: members.collect(),
         ..base(listed, &group.group_state)
-    })
+    }
 }
 
-async fn consumer(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described> {
-    let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(&listed.group))]);
-    let group = ask(brokers, listed, &request, |answer| {
-        answer.groups.first().map(|group| (group, group.error_code, group.error_message.as_ref()))
-    })
-    .await?;
+fn consumer(listed: &Listed, group: &ConsumerGroup) -> Described {
     let members = group.members.iter().map(|member| Member {
         member: member.member_id.to_string(),
         instance_id: member.instance_id.as_ref().map(StrBytes::to_string),
@@ -122,15 +156,10 @@ async fn consumer(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describ
         subscribed: Some(member.subscribed_topic_names.iter().map(|topic| topic.to_string()).collect()),
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
-    Ok(with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect()))
+    with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect())
 }
 
-async fn share(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described> {
-    let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(&listed.group))]);
-    let group = ask(brokers, listed, &request, |answer| {
-        answer.groups.first().map(|group| (group, group.error_code, group.error_message.as_ref()))
-    })
-    .await?;
+fn share(listed: &Listed, group: &ShareGroup) -> Described {
     let members = group.members.iter().map(|member| Member {
         member: member.member_id.to_string(),
         instance_id: None,
@@ -143,16 +172,11 @@ async fn share(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described>
         subscribed: Some(member.subscribed_topic_names.iter().map(|topic| topic.to_string()).collect()),
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
-    Ok(with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect()))
+    with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect())
 }
 
 /// A member reads the source topics of its active tasks.
-async fn streams(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described> {
-    let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(&listed.group))]);
-    let group = ask(brokers, listed, &request, |answer| {
-        answer.groups.first().map(|group| (group, group.error_code, group.error_message.as_ref()))
-    })
-    .await?;
+fn streams(listed: &Listed, group: &StreamsGroup) -> Described {
     let subtopologies = || group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
     let mut sources = Vec::new();
     for part in subtopologies() {
@@ -175,7 +199,7 @@ async fn streams(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describe
         subscribed: (!sources.is_empty()).then(|| sources.clone()),
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
-    Ok(with_epochs(listed, &group.group_state, group.assignor_name.as_ref(), epochs, members.collect()))
+    with_epochs(listed, &group.group_state, group.assignor_name.as_ref(), epochs, members.collect())
 }
 
 /// A group whose coordinator makes the assignments.
@@ -193,21 +217,6 @@ fn with_epochs(
         members,
         ..base(listed, state)
     }
-}
-
-/// Describes a group at its coordinator. `group_of` extracts the group and its error from the response.
-async fn ask<C: thalweg_protocol::Request, G: Clone>(
-    brokers: &mut impl Brokers,
-    listed: &Listed,
-    request: &C,
-    group_of: impl Fn(&C::Response) -> Option<(&G, i16, Option<&StrBytes>)>,
-) -> Result<G> {
-    let code_of = |answer: &C::Response| group_of(answer).map_or(0, |(_, code, _)| code);
-    let answer = brokers.call_coordinator(Key::Group(&listed.group), request, code_of).await?;
-    let (group, code, message) =
-        group_of(&answer).ok_or_else(|| Error::GroupOmitted { group: listed.group.clone() })?;
-    check_with_message(&format!("cannot describe group `{}`", listed.group), code, message.map(StrBytes::as_str))?;
-    Ok(group.clone())
 }
 
 fn assigned<'a>(topics: impl Iterator<Item = (&'a str, &'a Vec<i32>)>) -> Vec<Assigned> {

@@ -8,12 +8,11 @@ pub mod reset;
 pub mod share_offsets;
 mod target;
 
-use thalweg_client::coordinator::Key;
 use thalweg_client::{Brokers, check, text};
-use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId, ListGroupsRequest};
 
-use crate::Result;
+use crate::coordinators::{self, Answers, ListRequest};
+use crate::{Error, Result};
 
 /// The type of all groups on brokers that report none.
 const CLASSIC: &str = "Classic";
@@ -27,7 +26,7 @@ pub struct Listed {
     pub kind: String,
     /// The protocol type, such as `consumer`. Empty for a group that only commits.
     pub protocol: String,
-    /// Brokers before Kafka 2.6 list none: see [`state`].
+    /// Brokers before Kafka 2.6 list none: see [`states`].
     pub state: Option<String>,
     pub coordinator: i32,
 }
@@ -63,22 +62,42 @@ pub async fn of_node(brokers: &mut impl Brokers, node: i32) -> Result<Vec<Listed
     Ok(groups.collect())
 }
 
-/// Deletes a group and its offsets.
-pub async fn delete(brokers: &mut impl Brokers, group: &str) -> thalweg_client::Result<()> {
-    let code_of = |answer: &DeleteGroupsResponse| {
-        answer.results.first().map_or(ErrorCode::UnknownServerError.code(), |result| result.error_code)
-    };
-    let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(group))]);
-    let answer = brokers.call_coordinator(Key::Group(group), &request, code_of).await?;
-    check(&format!("cannot delete group `{group}`"), code_of(&answer))
+/// Deletes groups and their offsets.
+pub async fn delete(brokers: &mut impl Brokers, groups: &[&str]) -> Vec<Result<()>> {
+    let answers = coordinators::ask::<DeleteGroupsRequest>(brokers, groups).await;
+    groups.iter().map(|group| answer_of(&answers, group).copied()).collect()
 }
 
-/// A group's state, described if the list lacks it. A user may be allowed to list a group, but not to describe it.
-pub async fn state(brokers: &mut impl Brokers, listed: &Listed) -> Option<String> {
-    match &listed.state {
-        Some(state) => Some(state.clone()),
-        None => members::describe(brokers, listed).await.ok().map(|described| described.state),
+impl ListRequest for DeleteGroupsRequest {
+    type Answer = ();
+
+    fn naming(groups: &[&str], _: i16) -> Self {
+        Self::default().with_groups_names(ids(groups))
     }
+
+    fn answers(response: DeleteGroupsResponse, _: &[&str]) -> Vec<(String, thalweg_client::Result<()>)> {
+        let answers = response.results.iter().map(|result| {
+            let group = result.group_id.as_str();
+            (group.to_owned(), check(&format!("cannot delete group `{group}`"), result.error_code))
+        });
+        answers.collect()
+    }
+}
+
+/// Each group's state, described if the list lacks it. A user may be allowed to list a group, but not to describe it.
+pub async fn states(brokers: &mut impl Brokers, groups: &[&Listed]) -> Vec<Option<String>> {
+    let stateless: Vec<&Listed> = groups.iter().copied().filter(|listed| listed.state.is_none()).collect();
+    let mut described = members::describe(brokers, &stateless).await.into_iter();
+    groups.iter().map(|listed| listed.state.clone().or_else(|| Some(described.next()?.ok()?.state))).collect()
+}
+
+fn ids(groups: &[&str]) -> Vec<GroupId> {
+    groups.iter().map(|group| GroupId(text(group))).collect()
+}
+
+fn answer_of<'a, T>(answers: &'a Answers<T>, group: &str) -> Result<&'a T> {
+    let answer = answers.get(group).ok_or_else(|| Error::GroupOmitted { group: group.to_owned() })?;
+    answer.as_ref().map_err(|error| error.clone().into())
 }
 
 /// Brokers differ in the case of a group's type.

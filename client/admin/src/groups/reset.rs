@@ -1,22 +1,28 @@
-//! Plans a reset of a group's offsets, and commits it.
+//! Plans resets of groups' offsets, and commits them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::Serialize;
 use thalweg_client::Brokers;
-use thalweg_client::offsets::{Moment, TopicOffsets};
+use thalweg_client::metadata::Topic;
+use thalweg_client::offsets::TopicOffsets;
 use thalweg_protocol::ErrorCode;
+use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, OffsetCommitRequest};
 
-use super::committed::{self, Offsets};
+use super::Listed;
+use super::commit::{self, Commit};
+use super::committed::{self, Offsets, Reader};
 pub use super::target::Target;
 use super::target::{Known, moved};
-use super::{Listed, commit, share_offsets};
-use crate::scope::{self, Scope};
+use crate::extents::{Extent, Extents};
+use crate::lists::merge;
+use crate::scope::{self, Scope, Topics};
 use crate::{Error, Result};
 
 #[derive(Debug, Clone)]
 pub struct Goal {
+    pub group: String,
     /// Empty for every partition with a committed offset.
     pub scopes: Vec<Scope>,
     pub targets: Targets,
@@ -52,40 +58,101 @@ pub struct Plan {
     logs: Vec<Range<i64>>,
 }
 
+/// The partitions to reset, by topic. `None` stands for all.
+type Partitions = BTreeMap<String, Option<BTreeSet<i32>>>;
+
+/// A reset whose topics are not looked up yet.
+struct Draft<'a> {
+    goal: &'a Goal,
+    is_share: bool,
+    committed: Offsets,
+    partitions: Partitions,
+}
+
 /// A topic's offsets at its start, at its end, and at the target's time.
 struct Lookups<'a> {
     topic: &'a str,
-    starts: TopicOffsets,
-    ends: TopicOffsets,
-    times: Option<TopicOffsets>,
+    extent: Extent<'a>,
+}
+
+/// Changes nothing. `all` is the list of groups; a commit creates a group that it lacks. Any failed lookup fails the
+/// plans that need it.
+pub async fn plan(brokers: &mut impl Brokers, all: &[Listed], goals: &[Goal]) -> Vec<Result<Plan>> {
+    let drafts = draft(brokers, all, goals).await;
+    let names: BTreeSet<&str> =
+        drafts.iter().flatten().flat_map(|draft| draft.partitions.keys()).map(String::as_str).collect();
+    let names = Vec::from_iter(names);
+    let topics = Topics::look_up(brokers, &names).await;
+
+    let mut times: Vec<(&Topic, i64)> = Vec::new();
+    for draft in drafts.iter().flatten() {
+        let Some(unix_ms) = draft.goal.time_ms() else { continue };
+        times.extend(draft.partitions.keys().filter_map(|name| Some((topics.get(name).ok()?, unix_ms))));
+    }
+    let mut extents = Extents::look_up(brokers, &topics.found()).await;
+    extents.look_up_times(brokers, &times).await;
+
+    drafts.into_iter().map(|draft| Plan::new(draft?, &topics, &extents)).collect()
+}
+
+async fn draft<'a>(brokers: &mut impl Brokers, all: &[Listed], goals: &'a [Goal]) -> Vec<Result<Draft<'a>>> {
+    let by_name: BTreeMap<&str, &Listed> = all.iter().map(|listed| (listed.group.as_str(), listed)).collect();
+    let listed: Vec<&Listed> = goals.iter().filter_map(|goal| by_name.get(goal.group.as_str()).copied()).collect();
+    let mut checks = check_idle(brokers, &listed).await.into_iter();
+
+    let mut idle = Vec::new();
+    for goal in goals {
+        let listed = by_name.get(goal.group.as_str());
+        let is_share = listed.is_some_and(|listed| listed.is_share());
+        let check = if listed.is_some() { checks.next() } else { None };
+        idle.push(check.unwrap_or(Ok(())).map(|()| Reader { group: &goal.group, is_share }));
+    }
+    let readers: Vec<Reader<'_>> = idle.iter().flatten().copied().collect();
+    let committed = merge(idle, committed::of_groups(brokers, &readers).await);
+
+    let drafts = goals.iter().zip(committed).map(|(goal, committed)| {
+        let committed = committed?;
+        let is_share = by_name.get(goal.group.as_str()).is_some_and(|listed| listed.is_share());
+        Ok(Draft { goal, is_share, partitions: partitions(goal, &committed)?, committed })
+    });
+    drafts.collect()
+}
+
+/// Commits the plans' offsets.
+pub async fn commit(brokers: &mut impl Brokers, plans: &[Plan]) -> Vec<Result<()>> {
+    let mut of_share_groups = Vec::new();
+    let mut of_others = Vec::new();
+    for plan in plans {
+        let commits = if plan.is_share { &mut of_share_groups } else { &mut of_others };
+        commits.push(Commit { group: &plan.group, changes: &plan.changes });
+    }
+
+    let mut of_share_groups =
+        commit::send::<AlterShareGroupOffsetsRequest>(brokers, &of_share_groups).await.into_iter();
+    let mut of_others = commit::send::<OffsetCommitRequest>(brokers, &of_others).await.into_iter();
+    let outcomes = plans.iter().filter_map(|plan| {
+        let outcome = if plan.is_share { of_share_groups.next() } else { of_others.next() };
+        Some(outcome?.map_err(|error| plan.explain(error)))
+    });
+    outcomes.collect()
+}
+
+impl Goal {
+    const fn time_ms(&self) -> Option<i64> {
+        match self.targets {
+            Targets::Same(Target::Time(unix_ms)) => Some(unix_ms),
+            _ => None,
+        }
+    }
 }
 
 impl Plan {
-    /// Changes nothing. `all` is the list of groups; a commit creates a group that it lacks. Any failed lookup fails
-    /// the plan.
-    pub async fn new(brokers: &mut impl Brokers, all: &[Listed], group: &str, goal: &Goal) -> Result<Self> {
-        let listed = all.iter().find(|listed| listed.group == group);
-        if let Some(listed) = listed {
-            check_idle(brokers, listed).await?;
-        }
-        let mut plan = Self {
-            group: group.to_owned(),
-            is_share: listed.is_some_and(Listed::is_share),
-            changes: Vec::new(),
-            logs: Vec::new(),
-        };
-        let committed = committed::of(brokers, group, plan.is_share).await?;
-        for (name, named) in partitions(group, goal, &committed)? {
-            let topic = scope::topic(brokers, &name).await?;
-            let mut lookups = Lookups {
-                topic: &name,
-                starts: brokers.offsets(&topic, Moment::Earliest).await?,
-                ends: brokers.offsets(&topic, Moment::Latest { read_committed: false }).await?,
-                times: None,
-            };
-            if let Targets::Same(Target::Time(unix_ms)) = goal.targets {
-                lookups.times = Some(brokers.offsets(&topic, Moment::Time { unix_ms, read_committed: false }).await?);
-            }
+    fn new(draft: Draft<'_>, topics: &Topics, extents: &Extents) -> Result<Self> {
+        let Draft { goal, is_share, committed, partitions } = draft;
+        let mut plan = Self { group: goal.group.clone(), is_share, changes: Vec::new(), logs: Vec::new() };
+        for (name, named) in partitions {
+            let topic = topics.get(&name)?;
+            let lookups = Lookups { topic: &name, extent: extents.of(&name, goal.time_ms())? };
             for partition in named.unwrap_or_else(|| topic.partitions.iter().map(|it| it.index).collect()) {
                 plan.add(&lookups, partition, &goal.targets, &committed)?;
             }
@@ -100,11 +167,14 @@ impl Plan {
         }
     }
 
-    pub async fn commit(&self, brokers: &mut impl Brokers) -> Result<()> {
-        if self.is_share {
-            return share_offsets::alter(brokers, &self.group, &self.changes).await;
+    fn explain(&self, refusal: thalweg_client::Error) -> Error {
+        match refusal.code() {
+            // The coordinator's errors for a commit without a member id, in a group that has members.
+            Some(code @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) => {
+                Error::GroupRejoined { group: self.group.clone(), code }
+            }
+            _ => refusal.into(),
         }
-        commit::commit(brokers, &self.group, &self.changes).await
     }
 
     fn add(&mut self, lookups: &Lookups<'_>, partition: i32, targets: &Targets, committed: &Offsets) -> Result<()> {
@@ -134,26 +204,30 @@ impl Lookups<'_> {
                 _ => Error::Lookup { topic: self.topic.to_owned(), error },
             })
         };
-        let (earliest, latest) = (get(&self.starts)?, get(&self.ends)?);
-        Ok(Known { earliest, latest, committed, at_time: self.times.as_ref().map(get).transpose()? })
+        let earliest = get(self.extent.starts)?;
+        let latest = get(self.extent.ends)?;
+        Ok(Known { earliest, latest, committed, at_time: self.extent.times.map(get).transpose()? })
     }
 }
 
 /// Running members would continue at their own positions, and overwrite the reset.
-pub async fn check_idle(brokers: &mut impl Brokers, listed: &Listed) -> Result<()> {
-    match super::state(brokers, listed).await.filter(|state| state != "Empty" && state != "Dead") {
-        Some(state) => Err(Error::GroupInUse { group: listed.group.clone(), state }),
-        None => Ok(()),
-    }
+pub async fn check_idle(brokers: &mut impl Brokers, groups: &[&Listed]) -> Vec<Result<()>> {
+    let states = super::states(brokers, groups).await;
+    let checks = groups.iter().zip(states).map(|(listed, state)| match state {
+        Some(state) if state != "Empty" && state != "Dead" => {
+            Err(Error::GroupInUse { group: listed.group.clone(), state })
+        }
+        _ => Ok(()),
+    });
+    checks.collect()
 }
 
-/// The partitions to reset, by topic. `None` stands for all.
-fn partitions(group: &str, goal: &Goal, committed: &Offsets) -> Result<BTreeMap<String, Option<BTreeSet<i32>>>> {
+fn partitions(goal: &Goal, committed: &Offsets) -> Result<Partitions> {
     if !goal.scopes.is_empty() {
         return Ok(scope::merge(&goal.scopes));
     }
     if committed.is_empty() {
-        return Err(Error::NoOffsets { group: group.to_owned() });
+        return Err(Error::NoOffsets { group: goal.group.clone() });
     }
     Ok(scope::merge(&committed.keys().map(|(topic, index)| Scope::one(topic, *index)).collect::<Vec<_>>()))
 }

@@ -3,72 +3,92 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_client::coordinator::Key;
 use thalweg_client::metadata::known;
 use thalweg_client::{Brokers, check_with_message, text, topic_name};
 use thalweg_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
 use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use thalweg_protocol::messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup;
 use thalweg_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsResponse, GroupId,
 };
 
+use super::commit::{self, Commit, CommitRequest};
 use super::committed::{Committed, Offsets};
+use super::ids;
 use super::reset::Change;
 use crate::Result;
+use crate::coordinators::ListRequest;
+use crate::lists::only;
+
+/// Sets one share group's start offsets.
+pub async fn alter(brokers: &mut impl Brokers, group: &str, changes: &[Change]) -> Result<()> {
+    Ok(only(commit::send::<AlterShareGroupOffsetsRequest>(brokers, &[Commit { group, changes }]).await)?)
+}
+
+impl ListRequest for DescribeShareGroupOffsetsRequest {
+    type Answer = Offsets;
+
+    fn naming(groups: &[&str], _: i16) -> Self {
+        let wanted = |id| DescribeShareGroupOffsetsRequestGroup::default().with_group_id(id).with_topics(None);
+        Self::default().with_groups(ids(groups).into_iter().map(wanted).collect())
+    }
+
+    fn answers(
+        response: DescribeShareGroupOffsetsResponse,
+        _: &[&str],
+    ) -> Vec<(String, thalweg_client::Result<Offsets>)> {
+        response.groups.iter().map(|found| (found.group_id.as_str().to_owned(), offsets_in(found))).collect()
+    }
+}
 
 /// In partitions that nobody has read yet, the group has no offset.
-pub async fn fetch(brokers: &mut impl Brokers, group: &str) -> Result<Offsets> {
-    let wanted = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(group))).with_topics(None);
-    let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![wanted]);
-    let code_of =
-        |answer: &DescribeShareGroupOffsetsResponse| answer.groups.first().map_or(0, |group| group.error_code);
-    let answer = brokers.call_coordinator(Key::Group(group), &request, code_of).await?;
+fn offsets_in(found: &DescribeShareGroupOffsetsResponseGroup) -> thalweg_client::Result<Offsets> {
+    let what = format!("cannot fetch the offsets of group `{}`", found.group_id.as_str());
+    check_with_message(&what, found.error_code, found.error_message.as_deref())?;
+
     let mut offsets = Offsets::new();
-    for found in &answer.groups {
-        let what = format!("cannot fetch the offsets of group `{group}`");
-        check_with_message(&what, found.error_code, found.error_message.as_deref())?;
-        for topic in &found.topics {
-            for at in topic.partitions.iter().filter(|at| at.error_code == 0 && at.start_offset >= 0) {
-                let committed = Committed {
-                    offset: at.start_offset,
-                    leader_epoch: known(at.leader_epoch),
-                    metadata: None,
-                    lag: (at.lag >= 0).then_some(at.lag),
-                };
-                offsets.insert((topic.topic_name.0.to_string(), at.partition_index), committed);
-            }
+    for topic in &found.topics {
+        for at in topic.partitions.iter().filter(|at| at.error_code == 0 && at.start_offset >= 0) {
+            let committed = Committed {
+                offset: at.start_offset,
+                leader_epoch: known(at.leader_epoch),
+                metadata: None,
+                lag: (at.lag >= 0).then_some(at.lag),
+            };
+            offsets.insert((topic.topic_name.0.to_string(), at.partition_index), committed);
         }
     }
     Ok(offsets)
 }
 
-/// Sets a share group's start offsets.
-pub async fn alter(brokers: &mut impl Brokers, group: &str, changes: &[Change]) -> Result<()> {
-    let mut topics: BTreeMap<&str, Vec<AlterShareGroupOffsetsRequestPartition>> = BTreeMap::new();
-    for change in changes {
-        let partition = AlterShareGroupOffsetsRequestPartition::default().with_partition_index(change.partition);
-        topics.entry(&change.topic).or_default().push(partition.with_start_offset(change.after));
-    }
-    let topics = topics.into_iter().map(|(topic, partitions)| {
-        AlterShareGroupOffsetsRequestTopic::default().with_topic_name(topic_name(topic)).with_partitions(partitions)
-    });
-    let request =
-        AlterShareGroupOffsetsRequest::default().with_group_id(GroupId(text(group))).with_topics(topics.collect());
-    let code_of = |answer: &AlterShareGroupOffsetsResponse| answer.error_code;
-    let answer = brokers.call_coordinator(Key::Group(group), &request, code_of).await?;
-    let what = format!("cannot reset the offsets of group `{group}`");
-    check_with_message(&what, answer.error_code, answer.error_message.as_deref())?;
-    for topic in &answer.responses {
-        if let Some(partition) = topic.partitions.iter().find(|partition| partition.error_code != 0) {
-            let what = format!(
-                "cannot reset the offset of partition {} of topic `{}`",
-                partition.partition_index, topic.topic_name.0
-            );
-            check_with_message(&what, partition.error_code, partition.error_message.as_deref())?;
+impl CommitRequest for AlterShareGroupOffsetsRequest {
+    fn of(group: &str, changes: &[Change]) -> Self {
+        let mut topics: BTreeMap<&str, Vec<AlterShareGroupOffsetsRequestPartition>> = BTreeMap::new();
+        for change in changes {
+            let partition = AlterShareGroupOffsetsRequestPartition::default().with_partition_index(change.partition);
+            topics.entry(&change.topic).or_default().push(partition.with_start_offset(change.after));
         }
+        let topics = topics.into_iter().map(|(topic, partitions)| {
+            AlterShareGroupOffsetsRequestTopic::default().with_topic_name(topic_name(topic)).with_partitions(partitions)
+        });
+        Self::default().with_group_id(GroupId(text(group))).with_topics(topics.collect())
     }
-    Ok(())
+
+    fn check(group: &str, answer: &AlterShareGroupOffsetsResponse) -> thalweg_client::Result<()> {
+        let what = format!("cannot reset the offsets of group `{group}`");
+        check_with_message(&what, answer.error_code, answer.error_message.as_deref())?;
+        for topic in &answer.responses {
+            if let Some(partition) = topic.partitions.iter().find(|partition| partition.error_code != 0) {
+                let what = format!(
+                    "cannot reset the offset of partition {} of topic `{}`",
+                    partition.partition_index, topic.topic_name.0
+                );
+                check_with_message(&what, partition.error_code, partition.error_message.as_deref())?;
+            }
+        }
+        Ok(())
+    }
 }

@@ -80,17 +80,37 @@ pub async fn in_progress(brokers: &mut impl Brokers, scopes: &[Scope]) -> Result
     Ok(sized.collect())
 }
 
+/// Fails with the first refusal, and then sends no further request.
 pub async fn start(brokers: &mut impl Brokers, moves: &[Move]) -> Result<()> {
-    alter(brokers, moves, |it| Some(it.to.iter().copied().map(BrokerId).collect())).await
+    alter(brokers, moves, destination).await
+}
+
+/// Like [`start`], with an outcome for each move.
+pub async fn start_each(brokers: &mut impl Brokers, moves: &[Move]) -> Vec<Result<()>> {
+    let mut outcomes = Vec::new();
+    for some in moves.chunks(MOVES_PER_REQUEST_MAX) {
+        match alter_together(brokers, some, destination).await {
+            Ok(answered) => outcomes.extend(answered),
+            Err(error) => {
+                outcomes.resize(moves.len(), Err(error));
+                break;
+            }
+        }
+    }
+    outcomes
 }
 
 pub async fn cancel(brokers: &mut impl Brokers, moves: &[Move]) -> Result<()> {
     alter(brokers, moves, |_| None).await
 }
 
+fn destination(moved: &Move) -> Option<Vec<BrokerId>> {
+    Some(moved.to.iter().copied().map(BrokerId).collect())
+}
+
 async fn alter(brokers: &mut impl Brokers, moves: &[Move], replicas: fn(&Move) -> Option<Vec<BrokerId>>) -> Result<()> {
     for some in moves.chunks(MOVES_PER_REQUEST_MAX) {
-        alter_together(brokers, some, replicas).await?;
+        alter_together(brokers, some, replicas).await?.into_iter().collect::<Result<()>>()?;
     }
     Ok(())
 }
@@ -99,7 +119,7 @@ async fn alter_together(
     brokers: &mut impl Brokers,
     moves: &[Move],
     replicas: fn(&Move) -> Option<Vec<BrokerId>>,
-) -> Result<()> {
+) -> Result<Vec<Result<()>>> {
     let topics = moves.chunk_by(|a, b| a.topic == b.topic).filter_map(|moves| {
         let partition =
             |it: &Move| ReassignablePartition::default().with_partition_index(it.partition).with_replicas(replicas(it));
@@ -110,11 +130,14 @@ async fn alter_together(
     // The node that accepts the change is the one that `ongoing` asks next.
     let response = brokers.call(To::Any, &request).await?;
     check_with_message("cannot reassign", response.error_code, response.error_message.as_deref())?;
+
+    let mut outcomes = BTreeMap::new();
     for (topic, it) in response.responses.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it))) {
         if it.error_code != ErrorCode::NoReassignmentInProgress.code() {
             let what = format!("cannot reassign {}-{}", topic.name.0, it.partition_index);
-            check_with_message(&what, it.error_code, it.error_message.as_deref()).map_err(Error::MoveRefused)?;
+            let outcome = check_with_message(&what, it.error_code, it.error_message.as_deref());
+            outcomes.insert((topic.name.to_string(), it.partition_index), outcome.map_err(Error::MoveRefused));
         }
     }
-    Ok(())
+    Ok(moves.iter().map(|moved| outcomes.remove(&moved.key()).unwrap_or(Ok(()))).collect())
 }

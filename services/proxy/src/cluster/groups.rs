@@ -1,9 +1,10 @@
 //! Consumer groups, their members and their lag.
 
 use serde_json::json;
-use thalweg_admin::groups::lag::{Meter, PartitionLag};
+use thalweg_admin::groups::lag::{PartitionLag, of_described};
 use thalweg_admin::groups::members::{self as membership, Described};
-use thalweg_admin::groups::{all, of_node};
+use thalweg_admin::groups::{Listed, all, of_node};
+use thalweg_admin::lists::only;
 use thalweg_client::Brokers as _;
 use thalweg_client::coordinator::Key;
 use thalweg_client::driver::Client;
@@ -16,6 +17,9 @@ use crate::error::{Code, Error, Result, retrying};
 use crate::http::{Call, Reply};
 use crate::limits::NODE_TIMEOUT;
 
+/// The members of so many groups are in memory at a time, outside the listing's budget.
+const GROUPS_AT_ONCE: usize = 16;
+
 fn address(call: &Call, group: &Described) -> Address {
     Address::of_cluster(call).child("consumer-group", &group.group)
 }
@@ -27,7 +31,7 @@ async fn group_in(call: &Call, client: &mut Client) -> Result<Described> {
         Ok(of_node(client, coordinator.node).await?)
     });
     let listed = listed.await?.into_iter().find(|listed| listed.group == name).ok_or_else(not_found)?;
-    Ok(membership::describe(client, &listed).await?)
+    Ok(only(membership::describe(client, &[&listed]).await)?)
 }
 
 /// No node lists the groups that have no coordinator. The caller need not have a right to their topic.
@@ -45,14 +49,17 @@ async fn require_coordinators(call: &Call) -> Result<()> {
     Ok(())
 }
 
-/// Those that the caller may describe. Only one group's members are in memory at a time.
+/// Those that the caller may describe.
 async fn add_all(listing: &mut Listing<'_>, call: &Call, client: &mut Client) -> Result<()> {
     let all = all(client).await?;
     require_coordinators(call).await?;
-    for listed in all {
-        match membership::describe(client, &listed).await.map_err(Error::from) {
-            Err(error) if matches!(error.code, Code::Denied | Code::NotFound) => {}
-            described => add(listing, call, &described?)?,
+    for some in all.chunks(GROUPS_AT_ONCE) {
+        let some: Vec<&Listed> = some.iter().collect();
+        for described in membership::describe(client, &some).await {
+            match described.map_err(Error::from) {
+                Err(error) if matches!(error.code, Code::Denied | Code::NotFound) => {}
+                described => add(listing, call, &described?)?,
+            }
         }
         listing.pay().await?;
     }
@@ -143,7 +150,7 @@ pub(crate) async fn assignments(call: &Call) -> Result<Reply> {
 async fn lags_in(call: &Call) -> Result<(Described, Vec<PartitionLag>)> {
     let client = &mut call.client();
     let group = group_in(call, client).await?;
-    let mut rows = Meter::default().lag_of(client, &group, &[]).await?.partitions;
+    let mut rows = only(of_described(client, &[&group], &[]).await)?.partitions;
     rows.retain(|row| call.selects("topic", &row.topic) && call.selects("partition", row.partition));
     if let Some(error) = rows.iter().find_map(|row| row.error.clone()) {
         return Err(error.into());

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use thalweg_admin::groups::lag::Meter;
-use thalweg_admin::groups::reset::{self, Plan, Target, Targets};
+use thalweg_admin::groups::lag;
+use thalweg_admin::groups::reset::{self, Target, Targets};
 use thalweg_admin::health::Health;
+use thalweg_admin::lists::only;
 use thalweg_admin::{Result, groups, reassign, scope};
 use thalweg_client::Brokers as _;
 use thalweg_client::consumer::{self, Selection, Start, Until};
@@ -44,20 +45,20 @@ impl Command {
             Self::Consume { topics } => consume(client, &topics).await,
             Self::Health => Ok(json!(Health::gather(client).await?)),
             Self::Lag => {
-                let (mut meter, mut lags) = (Meter::default(), Vec::new());
-                for listed in groups::all(client).await? {
-                    lags.push(meter.lag(client, &listed, &[]).await?);
-                }
+                let all = groups::all(client).await?;
+                let all: Vec<_> = all.iter().collect();
+                let lags = lag::of_listed(client, &all, &[]).await.into_iter().collect::<Result<Vec<_>>>()?;
                 Ok(json!({ "groups": lags }))
             }
             Self::ResetToEarliest { group, topic } => {
                 let goal = reset::Goal {
+                    group,
                     scopes: scope::parse(&topic).into_iter().collect(),
                     targets: Targets::Same(Target::Earliest),
                 };
                 let all = groups::all(client).await?;
-                let plan = Plan::new(client, &all, &group, &goal).await?;
-                plan.commit(client).await?;
+                let plan = only(reset::plan(client, &all, &[goal]).await)?;
+                only(reset::commit(client, std::slice::from_ref(&plan)).await)?;
                 Ok(json!(plan.changes))
             }
             Self::PlanReplicationFactor(factor) => {

@@ -1,15 +1,15 @@
 //! `thalweg user import`: copies SCRAM keys from Kafka, so that users keep passwords that nobody else knows.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_admin::access::users::{self, Users};
+use thalweg_admin::access::users::{self, Change, Users};
 
 use super::kafka_dump;
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait};
+use crate::cluster::{Cluster, wait, wait_all};
 use crate::failure::Failure;
 use crate::files;
 use crate::output::{Table, count};
@@ -46,14 +46,19 @@ pub(super) fn run(global: &Global, cluster: &mut Cluster, known: &Users, import:
     let text = files::read_text(&import.file)?;
     let dumped = kafka_dump::users(&text).map_err(|failure| failure.context(import.file.display()))?;
 
+    let mut existing: Vec<_> = dumped.iter().map(|(name, credentials)| (name.as_str(), credentials)).collect();
+    existing.retain(|(name, _)| known.contains_key(*name));
+    // An interrupted import leaves a user with some of its credentials.
+    let compared = existing.iter().zip(wait(users::have_only(cluster.brokers(), &existing))?);
+    let differing: BTreeSet<&str> = compared.filter(|(_, has_only)| !has_only).map(|((name, _), _)| *name).collect();
+
     let mut report = Report { users: Vec::new(), dry_run: import.dry_run };
-    let mut changed = BTreeMap::new();
-    for (name, credentials) in dumped {
-        let mechanisms = users::mechanisms_of(&credentials);
-        let is_known = known.contains_key(&name);
-        // An interrupted import leaves a user with some of its credentials.
-        let differs = is_known && !wait(users::has_only(cluster.brokers(), &name, &credentials))?;
-        let is_kept = if differs { import.if_not_exists } else { known.get(&name) == Some(&mechanisms) };
+    let mut changed = Vec::new();
+    for (name, credentials) in &dumped {
+        let mechanisms = users::mechanisms_of(credentials);
+        let is_known = known.contains_key(name);
+        let differs = differing.contains(name.as_str());
+        let is_kept = if differs { import.if_not_exists } else { known.get(name) == Some(&mechanisms) };
         if differs && !is_kept && !import.replace {
             return Err(Failure::new(format!("user `{name}` exists already, with other keys"))
                 .hint("--if-not-exists keeps the existing users, and --replace gives them Kafka's passwords"));
@@ -67,12 +72,12 @@ pub(super) fn run(global: &Global, cluster: &mut Cluster, known: &Users, import:
         };
         report.users.push(Planned { name: name.clone(), mechanisms, action });
         if !is_kept {
-            changed.insert(name, credentials);
+            changed.push(Change::import(name, credentials, known.get(name).map(Vec::as_slice).unwrap_or_default()));
         }
     }
 
     if !import.dry_run {
-        wait(users::import(cluster.brokers(), &changed, known))
+        wait_all(users::alter(cluster.brokers(), &changed))
             .map_err(|failure| failure.and_hint("all nodes need 0.5.0; the same command continues the import"))?;
     }
     global.output().emit(&report, |report| {

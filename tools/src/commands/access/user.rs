@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use thalweg_admin::access::users::{self, Hashes, MECHANISMS, Users};
+use thalweg_admin::access::users::{self, Change, Hashes, MECHANISMS, Users};
 use thalweg_client::To;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::scram::Mechanism;
 
 use super::{import, rules};
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait};
+use crate::cluster::{Cluster, wait, wait_all};
 use crate::failure::Failure;
 use crate::near::suggestion;
 use crate::output::{Table, count};
@@ -132,7 +132,7 @@ fn set_password(global: &Global, cluster: &mut Cluster, given: &Credential, has:
     let password =
         if given.generate { password::generate() } else { password::read(given.password_file.as_deref(), name, true)? };
     let wanted = [&given.mechanism[..], has].into_iter().find(|list| !list.is_empty()).unwrap_or(&[Mechanism::Sha512]);
-    wait(users::set_password(cluster.brokers(), name, Hashes::of(&password, wanted), has))?;
+    wait_all(users::alter(cluster.brokers(), &[Change::password(name, Hashes::of(&password, wanted), has)]))?;
     let generated_password = given.generate.then_some(password.as_str());
     global.output().emit(&Changed { user: User::new(name, wanted), changed: true, generated_password }, |done| {
         let verb = if has.is_empty() { "created" } else { "changed the password of" };
@@ -142,7 +142,7 @@ fn set_password(global: &Global, cluster: &mut Cluster, given: &Credential, has:
 }
 
 fn delete(global: &Global, cluster: &mut Cluster, name: &str, has: &[Mechanism]) -> Result<(), Failure> {
-    wait(users::delete(cluster.brokers(), name, has))?;
+    wait_all(users::alter(cluster.brokers(), &[Change::removal(name, has)]))?;
     let principal = format!("User:{name}");
     let left = rules::list(cluster).unwrap_or_default().iter().filter(|it| it.principal == principal).count();
     if left > 0 {

@@ -68,7 +68,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<()> {
     let mut site = Site::connect(global, &arguments.address)?;
     let pruning = if arguments.prune { Pruning::On } else { Pruning::Off };
     let plan = Plan::make(&file, &mut site, pruning).map_err(|failure| failure.also("nothing was changed"))?;
-    let losses = plan.losses(&mut site)?;
+    let losses = plan.losses(&mut site);
     match losses.check(&arguments.accept.consent()) {
         Err(unaccepted) if arguments.dry_run => progress::note(format!("the run needs `{}`", unaccepted.option())),
         checked => checked?,

@@ -16,7 +16,7 @@ use super::Result;
 use crate::cli::Global;
 use crate::client::Overrides;
 use crate::cluster::{Cluster, wait};
-use crate::commands::config::{self, Entry, Resource};
+use crate::commands::config::{self, Documentation, Entry, Resource};
 use crate::failure::Failure;
 use crate::files;
 use crate::registry::{self, Address, Registry};
@@ -84,10 +84,11 @@ impl Site {
         config::configured_groups(&mut self.cluster)
     }
 
-    pub(super) fn own_settings_of_group(&mut self, name: &str) -> Result<Vec<Entry>> {
-        let mut entries = config::describe(&mut self.cluster, &Resource::Group(name.to_owned()), &[])?;
-        entries.retain(Entry::is_set_on_group);
-        Ok(entries)
+    pub(super) fn own_settings_of_groups(&mut self, names: &[&str]) -> Vec<Result<Vec<Entry>>> {
+        let resources: Vec<_> = names.iter().map(|name| Resource::Group((*name).to_owned())).collect();
+        let mut all = config::describe_each(&mut self.cluster, &resources, &[], Documentation::Omitted);
+        all.iter_mut().flatten().for_each(|entries| entries.retain(Entry::is_set_on_group));
+        all
     }
 
     /// `None` without an authorizer.

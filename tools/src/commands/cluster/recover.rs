@@ -127,8 +127,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             cluster.admin(&AdminRequest::Keep { topic, partition, node, without_store: arguments.without_store })?;
             kept = Some(node);
 
-            let forks = forks::forks_of(&mut cluster, &wanted.topic).unwrap_or_default();
-            fork = forks.into_iter().rfind(|fork| fork.partition == partition).filter(|fork| fork.cause == "recovery");
+            let forks = forks::forks_of(&mut cluster, &[wanted.topic.as_str()]).into_iter();
+            fork = forks.flatten().rfind(|fork| fork.partition == partition).filter(|fork| fork.cause == "recovery");
         }
     }
     let report = Report { partitions, kept, fork, stored, store_problem, losses, unset_offsets };

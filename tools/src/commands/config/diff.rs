@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 
-use super::{Entry, Kind, Resource, describe};
+use super::{Documentation, Entry, Kind, Resource, describe_each};
 use crate::cli::{Global, Source, Sources};
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -100,10 +100,13 @@ fn sides(global: &Global, arguments: &Arguments, prefix: &str) -> Result<Vec<Sid
         Kind::Broker => cluster.running_nodes()?.iter().map(i32::to_string).collect(),
         _ => return Err(Failure::usage("a name is missing").hint("for example: thalweg config diff topic a b")),
     };
-    let side = |name: String| {
-        Ok((format!("{prefix}{name}"), describe(&mut cluster, &Resource::parse(arguments.kind, &name)?, &[])?))
-    };
-    names.into_iter().map(side).collect()
+    let resources = names.iter().map(|name| Resource::parse(arguments.kind, name)).collect::<Result<Vec<_>, _>>()?;
+    if arguments.kind == Kind::Topic {
+        // The lookup's failure suggests similar names.
+        cluster.topics_named(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
+    }
+    let described = describe_each(&mut cluster, &resources, &[], Documentation::Omitted);
+    names.iter().zip(described).map(|(name, entries)| Ok((format!("{prefix}{name}"), entries?))).collect()
 }
 
 /// Secrets are left out: brokers don't reveal them, and a file's must not be printed.

@@ -3,36 +3,34 @@
 mod diff;
 mod get;
 pub(crate) mod keys;
+mod requests;
 mod set;
 mod subscriptions;
 mod unset;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use clap::Subcommand;
 use serde::Serialize;
 pub(crate) use thalweg_admin::expiry::Change;
 use thalweg_admin::expiry::{self, Nodes};
-use thalweg_client::text;
+use thalweg_client::block_on;
 use thalweg_messages::loss::Losses;
-use thalweg_protocol::ErrorCode;
-use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use thalweg_protocol::messages::ListConfigResourcesRequest;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
-use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use thalweg_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
 
+pub(crate) use self::requests::{
+    Alteration, Documentation, alter, alter_each, describe, describe_each, describe_topics,
+};
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait};
+use crate::cluster::Cluster;
 use crate::commands::group::find;
 use crate::failure::Failure;
 use crate::{consent, time};
 
-const VERSION_WITH_DOCUMENTATION: i16 = 3;
 /// Of ListConfigResources (KIP-1142).
 const VERSION_WITH_GROUPS: i16 = 1;
 /// Stands for a password in the output.
-const TOPICS_PER_DESCRIPTION_MAX: usize = 500;
 const HIDDEN: &str = "(hidden)";
 
 #[derive(Debug, Subcommand)]
@@ -214,49 +212,6 @@ const fn kind(id: i8) -> &'static str {
     }
 }
 
-/// The settings of one resource, by key; all of them where `keys` is empty.
-pub(crate) fn describe(cluster: &mut Cluster, resource: &Resource, keys: &[String]) -> Result<Vec<Entry>, Failure> {
-    if let Resource::Topic(name) = resource {
-        cluster.topic(name)?;
-    }
-    let wanted = to_describe(resource, keys);
-    let connection = match resource.node() {
-        Some(node) => cluster.node(node)?,
-        None => cluster.any()?,
-    };
-    let has_documentation = connection.version::<DescribeConfigsRequest>()? >= VERSION_WITH_DOCUMENTATION;
-    let request = DescribeConfigsRequest::default().with_resources(vec![wanted]);
-    let answer = connection.call(&request.with_include_documentation(has_documentation))?;
-    let result =
-        answer.results.first().ok_or_else(|| Failure::new(format!("the broker's response omits {resource}")))?;
-    if result.error_code != 0 {
-        let what = format!("cannot read the settings of {resource}");
-        return Err(Failure::refused(what, result.error_code, result.error_message.as_deref()));
-    }
-    let mut entries: Vec<Entry> = result.configs.iter().map(Entry::from_answer).collect();
-    entries.sort_by(|a, b| a.key.cmp(&b.key));
-    Ok(entries)
-}
-
-/// Some settings of many topics. A topic that was just deleted is left out.
-pub(crate) fn describe_topics(
-    cluster: &mut Cluster,
-    topics: &BTreeSet<String>,
-    keys: &[String],
-) -> Result<BTreeMap<String, Vec<Entry>>, Failure> {
-    let wanted: Vec<_> = topics.iter().map(|topic| to_describe(&Resource::Topic(topic.clone()), keys)).collect();
-    let mut all = BTreeMap::new();
-    for some in wanted.chunks(TOPICS_PER_DESCRIPTION_MAX) {
-        let results = cluster.any()?.call(&DescribeConfigsRequest::default().with_resources(some.to_vec()))?.results;
-        for result in results.iter().filter(|result| result.error_code != ErrorCode::UnknownTopicOrPartition.code()) {
-            let what = format_args!("cannot read the settings of topic `{}`", result.resource_name);
-            Failure::check(what, result.error_code, result.error_message.as_deref())?;
-            all.insert(result.resource_name.to_string(), result.configs.iter().map(Entry::from_answer).collect());
-        }
-    }
-    Ok(all)
-}
-
 /// The groups that have settings of their own. A broker before Kafka 4.1 cannot list them, and yields none.
 pub(crate) fn configured_groups(cluster: &mut Cluster) -> Result<Vec<String>, Failure> {
     let connection = cluster.any()?;
@@ -270,21 +225,6 @@ pub(crate) fn configured_groups(cluster: &mut Cluster) -> Result<Vec<String>, Fa
     let mut names: Vec<_> = response.config_resources.iter().map(|group| group.resource_name.to_string()).collect();
     names.sort();
     Ok(names)
-}
-
-fn to_describe(resource: &Resource, keys: &[String]) -> DescribeConfigsResource {
-    DescribeConfigsResource::default()
-        .with_resource_type(resource.kafka_type())
-        .with_resource_name(text(&resource.kafka_name()))
-        .with_configuration_keys((!keys.is_empty()).then(|| keys.iter().map(|key| text(key)).collect()))
-}
-
-/// `AlterConfigOp.OpType`: 0 sets, 1 deletes.
-fn to_alter(change: &Change) -> AlterableConfig {
-    AlterableConfig::default()
-        .with_name(text(&change.key))
-        .with_config_operation(i8::from(change.value.is_none()))
-        .with_value(change.value.as_deref().map(text))
 }
 
 #[derive(Serialize)]
@@ -315,8 +255,11 @@ pub(crate) fn alter_and_say(
     {
         find::note_if_unknown(&groups, name, "the settings apply once it exists");
     }
-    let losses = forecast(cluster, resource, changes)?;
-    alter(cluster, resource, changes, validate_only)?;
+    if let Resource::Topic(name) = resource {
+        cluster.topic(name)?;
+    }
+    let losses = forecast(cluster, resource, changes);
+    alter(cluster, &[Alteration { resource: resource.clone(), changes: changes.to_vec() }], validate_only)?;
     let changes = &without_passwords(cluster, resource, changes);
     let kind = match resource {
         Resource::Topic(_) => "topic",
@@ -351,40 +294,13 @@ fn without_passwords(cluster: &mut Cluster, resource: &Resource, changes: &[Chan
 }
 
 /// The stored records that the changes would expire.
-pub(crate) fn forecast(cluster: &mut Cluster, resource: &Resource, changes: &[Change]) -> Result<Losses, Failure> {
+fn forecast(cluster: &mut Cluster, resource: &Resource, changes: &[Change]) -> Losses {
     let brokers = cluster.brokers();
     let now_ms = time::now_ms();
-    wait(async {
-        Ok::<_, Failure>(match resource {
-            Resource::Topic(name) => expiry::of_topic(brokers, name, changes, now_ms).await,
-            Resource::Broker(node) => expiry::of_defaults(brokers, Nodes::One(*node), changes, now_ms).await,
-            Resource::Brokers => expiry::of_defaults(brokers, Nodes::All, changes, now_ms).await,
-            Resource::Group(_) | Resource::ClientMetrics(_) => Losses::default(),
-        })
-    })
-}
-
-pub(crate) fn alter(
-    cluster: &mut Cluster,
-    resource: &Resource,
-    changes: &[Change],
-    validate_only: bool,
-) -> Result<(), Failure> {
-    if let Resource::Topic(name) = resource {
-        cluster.topic(name)?;
+    match resource {
+        Resource::Topic(name) => block_on(expiry::of_topics(brokers, &[(name.as_str(), changes)], now_ms)),
+        Resource::Broker(node) => block_on(expiry::of_defaults(brokers, Nodes::One(*node), changes, now_ms)),
+        Resource::Brokers => block_on(expiry::of_defaults(brokers, Nodes::All, changes, now_ms)),
+        Resource::Group(_) | Resource::ClientMetrics(_) => Losses::default(),
     }
-    let wanted = AlterConfigsResource::default()
-        .with_resource_type(resource.kafka_type())
-        .with_resource_name(text(&resource.kafka_name()))
-        .with_configs(changes.iter().map(to_alter).collect());
-    let request =
-        IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]).with_validate_only(validate_only);
-    let answer = match resource.node() {
-        Some(node) => cluster.node(node)?.call(&request)?,
-        None => cluster.call_controller(&request)?,
-    };
-    let Some(refused) = answer.responses.iter().find(|response| response.error_code != 0) else { return Ok(()) };
-    let what = format!("cannot change the settings of {resource}");
-    let failure = Failure::refused(what, refused.error_code, refused.error_message.as_deref());
-    Err(keys::with_suggestion_for(failure, cluster, resource, changes.iter().map(|change| change.key.as_str())))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use thalweg_protocol::messages::ListConfigResourcesRequest;
 
-use super::{Resource, describe};
+use super::{Documentation, Resource, describe_each};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -27,10 +27,12 @@ pub(super) fn run(global: &Global) -> Result<(), Failure> {
     // Version 0 lists nothing but subscriptions.
     let response = cluster.any()?.call_within(&ListConfigResourcesRequest::default(), 0..=0)?;
     Failure::check("cannot list the subscriptions", response.error_code, None)?;
+    let names: Vec<_> = response.config_resources.iter().map(|resource| resource.resource_name.to_string()).collect();
+    let resources: Vec<_> = names.iter().cloned().map(Resource::ClientMetrics).collect();
+
     let mut subscriptions = Vec::new();
-    for name in response.config_resources.iter().map(|resource| resource.resource_name.to_string()) {
-        let entries = describe(&mut cluster, &Resource::ClientMetrics(name.clone()), &[])?;
-        subscriptions.push(Subscription { name, config: entries.into_iter().map(|it| (it.key, it.value)).collect() });
+    for (name, entries) in names.into_iter().zip(describe_each(&mut cluster, &resources, &[], Documentation::Omitted)) {
+        subscriptions.push(Subscription { name, config: entries?.into_iter().map(|it| (it.key, it.value)).collect() });
     }
     subscriptions.sort_by(|a, b| a.name.cmp(&b.name));
     global.output().emit(&List { subscriptions }, |list| {

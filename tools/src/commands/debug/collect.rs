@@ -16,7 +16,7 @@ use super::bundle::Arguments;
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::commands::cluster::{health, members};
-use crate::commands::config::{self, Entry, Resource};
+use crate::commands::config::{self, Documentation, Entry, Resource};
 use crate::diagnostics::{self, Target, unexpected_response};
 use crate::failure::Failure;
 use crate::time;
@@ -77,9 +77,12 @@ fn topic(topic: &Topic) -> Value {
 }
 
 fn topic_settings(cluster: &mut Cluster, topics: &[Topic]) -> Result<BTreeMap<String, Value>, Failure> {
+    let resources: Vec<_> = topics.iter().map(|topic| Resource::Topic(topic.name.clone())).collect();
+    let described = config::describe_each(cluster, &resources, &[], Documentation::Omitted);
+
     let mut settings = BTreeMap::new();
-    for Topic { name, .. } in topics {
-        let own = match config::describe(cluster, &Resource::Topic(name.clone()), &[]) {
+    for (Topic { name, .. }, entries) in topics.iter().zip(described) {
+        let own = match entries {
             Ok(entries) => {
                 entries.into_iter().filter(Entry::is_set_on_topic).map(|entry| (entry.key, entry.value)).collect()
             }

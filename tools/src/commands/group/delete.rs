@@ -1,5 +1,7 @@
 //! `thalweg group delete`
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::groups;
@@ -7,7 +9,7 @@ use thalweg_protocol::error::ErrorCode;
 
 use super::find;
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait};
+use crate::cluster::{Cluster, wait_each};
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]
@@ -29,18 +31,16 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut cluster = Cluster::connect(global)?;
     let mut done = Deleted { deleted: Vec::new(), missing: Vec::new() };
     let mut failed = None;
-    for name in &arguments.groups {
-        let Err(failure) = wait(groups::delete(cluster.brokers(), name)) else {
-            done.deleted.push(name.clone());
-            continue;
-        };
-        match failure.code() {
-            Some(ErrorCode::GroupIdNotFound) if arguments.if_exists => done.missing.push(name.clone()),
-            Some(ErrorCode::GroupIdNotFound) => {
-                let all = find::all(&mut cluster)?;
-                failed = failed.or_else(|| Some(find::unknown(&all, name)));
-            }
-            _ => failed = failed.or(Some(failure)),
+    let names: Vec<&str> = arguments.groups.iter().map(String::as_str).collect();
+    let mut deleted = BTreeSet::new();
+    for (&name, outcome) in names.iter().zip(wait_each(groups::delete(cluster.brokers(), &names))) {
+        match outcome {
+            // A name that is repeated finds its group deleted.
+            Ok(()) if deleted.insert(name) => done.deleted.push(name.to_owned()),
+            Err(failure) if failure.code() != Some(ErrorCode::GroupIdNotFound) => failed = failed.or(Some(failure)),
+            _ if arguments.if_exists => done.missing.push(name.to_owned()),
+            _ if failed.is_none() => failed = Some(find::unknown(&find::all(&mut cluster)?, name)),
+            _ => {}
         }
     }
     if failed.is_none() || !done.deleted.is_empty() {

@@ -6,7 +6,7 @@ use thalweg_admin::groups::members::{self, Assigned, Described};
 
 use super::find;
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait};
+use crate::cluster::{Cluster, wait_all};
 use crate::escape::printable;
 use crate::failure::Failure;
 use crate::output::{Table, commas, count, or_dash};
@@ -25,11 +25,8 @@ struct Groups {
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     let all = find::all(&mut cluster)?;
-    let mut groups = Vec::new();
-    for name in &arguments.groups {
-        let listed = find::among(&mut cluster, &all, name)?;
-        groups.push(wait(members::describe(cluster.brokers(), listed))?);
-    }
+    let wanted = find::each_among(&mut cluster, &all, &arguments.groups)?;
+    let groups = wait_all(members::describe(cluster.brokers(), &wanted))?;
     global.output().emit(&Groups { groups }, |groups| groups.groups.iter().map(text_of).collect::<Vec<_>>().join("\n"))
 }
 

@@ -21,9 +21,19 @@ pub(crate) fn among<'a>(cluster: &mut Cluster, groups: &'a [Listed], name: &str)
     one(groups, name).or_else(|unknown| check_whole(cluster).and(Err(unknown)))
 }
 
-/// One of the groups, or an error that names those with a similar name.
+/// Like [`among`], for each of these names.
+pub(crate) fn each_among<'a>(
+    cluster: &mut Cluster,
+    groups: &'a [Listed],
+    names: &[String],
+) -> Result<Vec<&'a Listed>, Failure> {
+    names.iter().map(|name| among(cluster, groups, name)).collect()
+}
+
+/// One of the groups, which are sorted by name, or an error that names those with a similar name.
 fn one<'a>(groups: &'a [Listed], name: &str) -> Result<&'a Listed, Failure> {
-    groups.iter().find(|listed| listed.group == name).ok_or_else(|| unknown(groups, name))
+    let position = groups.binary_search_by_key(&name, |listed| listed.group.as_str());
+    position.ok().and_then(|position| groups.get(position)).ok_or_else(|| unknown(groups, name))
 }
 
 /// A mistyped name would otherwise go unnoticed.

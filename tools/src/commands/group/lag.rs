@@ -2,12 +2,11 @@
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_admin::groups::Listed;
-use thalweg_admin::groups::lag::{GroupLag, Meter, Stretch};
+use thalweg_admin::groups::lag::{self, GroupLag, Stretch};
 
 use super::find;
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait, warn_of_unknown_offset};
+use crate::cluster::{Cluster, wait_each, warn_of_unknown_offset};
 use crate::escape::printable;
 use crate::failure::Failure;
 use crate::output::{Table, count, or_dash};
@@ -56,16 +55,15 @@ fn has_unknown_part(group: &GroupLag) -> bool {
 
 fn lags(cluster: &mut Cluster, arguments: &Arguments) -> Result<Lags, Failure> {
     let all = find::all(cluster)?;
-    let mut wanted: Vec<&Listed> = Vec::new();
-    for name in &arguments.groups {
-        wanted.push(find::among(cluster, &all, name)?);
-    }
-    if arguments.groups.is_empty() {
-        wanted.extend(&all);
-    }
-    let (mut meter, mut groups) = (Meter::default(), Vec::new());
-    for listed in wanted {
-        let lag = wait(meter.lag(cluster.brokers(), listed, &arguments.topics))?;
+    let wanted = if arguments.groups.is_empty() {
+        all.iter().collect()
+    } else {
+        find::each_among(cluster, &all, &arguments.groups)?
+    };
+
+    let mut groups = Vec::new();
+    for lag in wait_each(lag::of_listed(cluster.brokers(), &wanted, &arguments.topics)) {
+        let lag = lag?;
         for (topic, error) in lag.partitions.iter().filter_map(|it| Some((&it.topic, it.error.as_ref()?))) {
             warn_of_unknown_offset(topic, error);
         }

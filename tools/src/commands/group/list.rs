@@ -41,11 +41,13 @@ struct Row {
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let (mut cluster, wanted) = (Cluster::connect(global)?, arguments.filter.as_deref().unwrap_or_default());
     let whole = find::check_whole(&mut cluster);
-    let groups = find::all(&mut cluster)?;
+    let mut groups = find::all(&mut cluster)?;
+    groups.retain(|group| group.group.contains(wanted));
+    let states = block_on(groups::states(cluster.brokers(), &groups.iter().collect::<Vec<_>>()));
     let groups = groups
         .into_iter()
-        .filter(|group| group.group.contains(wanted))
-        .map(|group| Listed { state: block_on(groups::state(cluster.brokers(), &group)), ..group })
+        .zip(states)
+        .map(|(group, state)| Listed { state, ..group })
         .filter(|group| among(&arguments.state, group.state.as_deref().unwrap_or_default()))
         .filter(|group| among(&arguments.kind, &group.kind))
         .map(|group| Row {

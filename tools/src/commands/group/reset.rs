@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use thalweg_admin::groups::reset::{Change, Goal, Plan, Target, Targets};
+use thalweg_admin::groups::reset::{self, Change, Goal, Target, Targets};
 use thalweg_admin::scope::{self, Scope};
 
 use super::find;
 use super::reset_file::{self, Row};
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait};
+use crate::cluster::{Cluster, wait_all};
 use crate::failure::Failure;
 use crate::output::{Table, or_dash};
 use crate::{progress, time};
@@ -69,13 +69,15 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let file = arguments.from_file.as_ref().map_or_else(|| Ok(Vec::new()), |path| read(path, &arguments.groups))?;
     let mut cluster = Cluster::connect(global)?;
     let all = find::all(&mut cluster)?;
-    let mut plans = Vec::new();
+    let target = arguments.target();
+    let mut goals = Vec::new();
     for group in &arguments.groups {
         if !arguments.all_topics {
             find::note_if_unknown(&all, group, "--execute creates it");
         }
-        plans.push(wait(Plan::new(cluster.brokers(), &all, group, &arguments.goal(group, &file)?))?);
+        goals.push(arguments.goal(group, target, &file)?);
     }
+    let plans = wait_all(reset::plan(cluster.brokers(), &all, &goals))?;
     let offsets: Vec<Change> = plans.iter().flat_map(|plan| plan.changes.clone()).collect();
     for Change { topic, partition, after, wanted, .. } in &offsets {
         if let Some(wanted) = wanted {
@@ -83,7 +85,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
     }
     if arguments.execute {
-        plans.iter().try_for_each(|plan| wait(plan.commit(cluster.brokers())))?;
+        wait_all(reset::commit(cluster.brokers(), &plans))?;
     }
     let reset = Reset { executed: arguments.execute, offsets };
     if !arguments.execute && !arguments.export && !global.json {
@@ -110,7 +112,7 @@ fn read(path: &std::path::Path, groups: &[String]) -> Result<Vec<Row>, Failure> 
 }
 
 impl Arguments {
-    fn goal(&self, group: &str, file: &[Row]) -> Result<Goal, Failure> {
+    fn goal(&self, group: &str, target: Option<Target>, file: &[Row]) -> Result<Goal, Failure> {
         let rows = || file.iter().filter(|row| row.group.as_deref().is_none_or(|named| named == group));
         let mut scopes = self.topics.clone();
         if scopes.is_empty() && !self.all_topics {
@@ -121,7 +123,7 @@ impl Arguments {
             }
         }
         let listed = || Targets::Listed(rows().map(|row| ((row.topic.clone(), row.partition), row.offset)).collect());
-        Ok(Goal { scopes, targets: self.target().map_or_else(listed, Targets::Same) })
+        Ok(Goal { group: group.to_owned(), scopes, targets: target.map_or_else(listed, Targets::Same) })
     }
 
     /// `None` if a file gives each partition's offset.

@@ -200,11 +200,11 @@ pub(super) fn is_promoted(status: &LinkStatus) -> bool {
 fn count_set_aside(cluster: &mut Cluster, status: &LinkStatus) -> Result<BTreeMap<String, i64>, Failure> {
     let mut counts = BTreeMap::new();
     let names: BTreeSet<String> = status.mirrors.iter().map(|mirror| set_aside::name_for(&mirror.name)).collect();
-    for topic in cluster.topics()? {
-        if names.contains(&topic.name) {
-            let ends = cluster.offsets(&topic, Moment::Latest { read_committed: false })?;
-            counts.insert(topic.name, ends.get(0).unwrap_or_default());
-        }
+    let all = cluster.topics()?;
+    let topics: Vec<_> = all.iter().filter(|topic| names.contains(&topic.name)).collect();
+    let ends = cluster.offsets_of(&topics, Moment::Latest { read_committed: false });
+    for topic in topics {
+        counts.insert(topic.name.clone(), ends.of(&topic.name)?.get(0).unwrap_or_default());
     }
     Ok(counts)
 }

@@ -40,8 +40,13 @@ pub(super) fn release(global: &Global, cluster: &mut Cluster, scopes: &[Scope]) 
             released.topics.entry(topic.to_owned()).or_default().push(partition.index);
         }
     }
-    for (topic, partitions) in &released.topics {
-        cluster.admin(&AdminRequest::Release { topic: topic.clone(), partitions: partitions.clone() })?;
+    let releases: Vec<_> = released
+        .topics
+        .iter()
+        .map(|(topic, partitions)| AdminRequest::Release { topic: topic.clone(), partitions: partitions.clone() })
+        .collect();
+    for reply in cluster.admin_all(&releases) {
+        reply?;
     }
     let partitions = count(released.topics.values().map(|indexes| indexes.len() as u64).sum(), "partition");
     global.output().emit(&released, |_| format!("released {partitions} to the balancer"))

@@ -6,7 +6,7 @@ use thalweg_admin::reassign::Move;
 
 use super::moves;
 use crate::cluster::Cluster;
-use crate::commands::config::{Change, Entry, Resource, alter, describe, describe_topics};
+use crate::commands::config::{Alteration, Change, Entry, Resource, alter, describe, describe_topics};
 use crate::failure::Failure;
 
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
@@ -19,6 +19,7 @@ const LIST_MAX_BYTES: usize = i16::MAX as usize;
 /// Limits each node's traffic for these moves, in each direction.
 pub(super) fn set(cluster: &mut Cluster, moves: &[Move], bytes_per_second: u64) -> Result<(), Failure> {
     let existing = lists(cluster, &moves.iter().map(|it| it.topic.clone()).collect())?;
+    let mut alterations = Vec::new();
     for (topic, entries) in existing {
         let of_topic = || moves.iter().filter(|it| it.topic == topic);
         let senders = of_topic().flat_map(|it| it.from.iter().map(|node| format!("{}:{node}", it.partition)));
@@ -35,10 +36,14 @@ pub(super) fn set(cluster: &mut Cluster, moves: &[Move], bytes_per_second: u64) 
             return Err(failure.hint(format!("move fewer at once, or set its {} to `*`", LISTS.join(" and "))));
         }
         let changes: Vec<_> = lists.iter().map(|(key, list)| Change::set(key, list)).collect();
-        alter(cluster, &Resource::Topic(topic.clone()), &changes, false)?;
+        alterations.push(Alteration { resource: Resource::Topic(topic.clone()), changes });
     }
+    alter(cluster, &alterations, false)?;
+
     let rates = RATES.map(|key| Change::set(key, &bytes_per_second.to_string()));
-    cluster.running_nodes()?.into_iter().try_for_each(|node| alter(cluster, &Resource::Broker(node), &rates, false))
+    let of_node = |node| Alteration { resource: Resource::Broker(node), changes: rates.to_vec() };
+    let alterations: Vec<_> = cluster.running_nodes()?.into_iter().map(of_node).collect();
+    alter(cluster, &alterations, false)
 }
 
 /// Removes the throttles of topics without a move in progress, or with `even_moving` of all topics. The rates go when
@@ -47,18 +52,24 @@ pub(super) fn clear(cluster: &mut Cluster, even_moving: bool) -> Result<(), Fail
     let moving: BTreeSet<String> = moves::ongoing(cluster)?.into_keys().map(|(topic, _)| topic).collect();
     let topics = cluster.topics()?.into_iter().map(|topic| topic.name).collect();
     let mut is_needed = false;
+    let mut resets = Vec::new();
     for (topic, entries) in lists(cluster, &topics)? {
         let stays = |it: &&Entry| it.value.as_deref() == Some(ALL_REPLICAS) || !even_moving && moving.contains(&topic);
         let (kept, removed): (Vec<_>, Vec<_>) = entries.iter().partition(stays);
         is_needed |= !kept.is_empty();
-        unset(cluster, &Resource::Topic(topic.clone()), removed.into_iter())?;
+        resets.extend(reset(Resource::Topic(topic.clone()), removed.into_iter()));
     }
+    alter(cluster, &resets, false)?;
     if is_needed {
         return Ok(());
     }
     for node in cluster.running_nodes()? {
         let rates = describe(cluster, &Resource::Broker(node), &RATES.map(str::to_owned))?;
-        unset(cluster, &Resource::Broker(node), rates.iter().filter(|it| it.is_set_on_broker()))?;
+        alter(
+            cluster,
+            reset(Resource::Broker(node), rates.iter().filter(|it| it.is_set_on_broker())).as_slice(),
+            false,
+        )?;
     }
     Ok(())
 }
@@ -73,9 +84,10 @@ pub(super) fn current(cluster: &mut Cluster) -> Result<Option<u64>, Failure> {
     Ok(rates.into_iter().min())
 }
 
-fn unset<'a>(cluster: &mut Cluster, of: &Resource, entries: impl Iterator<Item = &'a Entry>) -> Result<(), Failure> {
+/// `None` without entries.
+fn reset<'a>(resource: Resource, entries: impl Iterator<Item = &'a Entry>) -> Option<Alteration> {
     let changes: Vec<_> = entries.map(|entry| Change::unset(&entry.key)).collect();
-    if changes.is_empty() { Ok(()) } else { alter(cluster, of, &changes, false) }
+    (!changes.is_empty()).then_some(Alteration { resource, changes })
 }
 
 /// The lists that each topic has.

@@ -10,6 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use thalweg_admin::lists::only;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::remote::{Job, Report, StoreReply, StoreRequest, StoreStatus};
 use thalweg_protocol::ErrorCode;
@@ -83,7 +84,11 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
 }
 
 pub(crate) fn ask(cluster: &mut Cluster, request: StoreRequest) -> Result<StoreReply, Failure> {
-    match cluster.admin(&AdminRequest::Store(Box::new(request)))? {
+    store_reply(cluster.admin(&AdminRequest::Store(Box::new(request)))?)
+}
+
+fn store_reply(reply: AdminReply) -> Result<StoreReply, Failure> {
+    match reply {
         AdminReply::Store(reply) => Ok(*reply),
         _ => Err(unexpected()),
     }
@@ -91,10 +96,18 @@ pub(crate) fn ask(cluster: &mut Cluster, request: StoreRequest) -> Result<StoreR
 
 /// With `topic`, it has that topic's partitions.
 pub(crate) fn status_of(cluster: &mut Cluster, topic: Option<&str>) -> Result<StoreStatus, Failure> {
-    match ask(cluster, StoreRequest::Status { topic: topic.map(str::to_owned) })? {
+    only(statuses_of(cluster, &[topic]))
+}
+
+/// Like [`status_of`], for each of these topics.
+pub(crate) fn statuses_of(cluster: &mut Cluster, topics: &[Option<&str>]) -> Vec<Result<StoreStatus, Failure>> {
+    let request = |topic: &Option<&str>| StoreRequest::Status { topic: topic.map(str::to_owned) };
+    let requests: Vec<_> = topics.iter().map(|topic| AdminRequest::Store(Box::new(request(topic)))).collect();
+    let statuses = cluster.admin_all(&requests).into_iter().map(|reply| match store_reply(reply?)? {
         StoreReply::Status(status) => Ok(status),
         _ => Err(unexpected()),
-    }
+    });
+    statuses.collect()
 }
 
 /// Waits for the job's end, and prints its report after `text`.

@@ -1,20 +1,25 @@
 //! `thalweg remote resume-retention`
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::Args;
 use serde::Serialize;
+use thalweg_admin::extents::{Extent, Extents};
 use thalweg_admin::sizes::Sizes;
+use thalweg_client::block_on;
 use thalweg_client::metadata::Topic;
-use thalweg_client::offsets::Moment;
 use thalweg_messages::topics::RETENTION_PAUSED;
 use thalweg_text::time::now_ms;
 
-use super::status_of;
+use super::{status_of, statuses_of};
 use crate::cli::Global;
 use crate::cluster::{Cluster, wait};
-use crate::commands::config::{Change, Resource, alter, describe};
+use crate::commands::config::{Alteration, Change, Documentation, Entry, Resource, alter, describe_each};
 use crate::commands::link::time;
 use crate::failure::Failure;
 use crate::output::{Table, bytes, count, or_dash};
+
+const KEYS: [&str; 3] = ["cleanup.policy", "retention.ms", "retention.bytes"];
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -47,67 +52,115 @@ pub(super) fn resume(global: &Global, arguments: &Arguments) -> Result<(), Failu
     let topics =
         if arguments.topics.is_empty() { status_of(&mut cluster, None)?.paused } else { arguments.topics.clone() };
     if arguments.dry_run {
-        let previews = topics.iter().map(|topic| preview(&mut cluster, topic)).collect::<Result<Vec<_>, _>>()?;
+        let previews = previews(&mut cluster, &topics)?;
         return global.output().emit(&previews, |previews| text_of(previews));
     }
 
-    for topic in &topics {
-        alter(&mut cluster, &Resource::Topic(topic.clone()), &[Change::unset(RETENTION_PAUSED)], false)?;
-    }
+    let resume = |topic: &String| Alteration {
+        resource: Resource::Topic(topic.clone()),
+        changes: vec![Change::unset(RETENTION_PAUSED)],
+    };
+    let alterations: Vec<_> = BTreeSet::from_iter(&topics).into_iter().map(resume).collect();
+    alter(&mut cluster, &alterations, false)?;
     let text = |it: &Resumed| format!("retention applies again to {}\n", count(it.topics.len() as u64, "topic"));
     global.output().emit(&Resumed { topics }, text)
 }
 
-fn preview(cluster: &mut Cluster, name: &str) -> Result<Preview, Failure> {
-    let settings = describe(cluster, &Resource::Topic(name.to_owned()), &[])?;
-    let value_of = |key: &str| settings.iter().find(|entry| entry.key == key)?.value.as_deref();
-    let mut preview = Preview { topic: name.to_owned(), ..Preview::default() };
-    if value_of("cleanup.policy").is_some_and(|policy| policy.contains("delete")) {
-        // A negative value sets no limit, and does not parse.
-        preview.retention_ms = value_of("retention.ms").and_then(|value| value.parse().ok());
-        preview.retention_bytes = value_of("retention.bytes").and_then(|value| value.parse().ok());
+fn previews(cluster: &mut Cluster, names: &[String]) -> Result<Vec<Preview>, Failure> {
+    let topics = cluster.topics_named(&names.iter().map(String::as_str).collect::<Vec<_>>())?;
+    let resources: Vec<_> = names.iter().cloned().map(Resource::Topic).collect();
+    let settings = describe_each(cluster, &resources, &KEYS.map(str::to_owned), Documentation::Omitted);
+    let mut previews = Vec::new();
+    for (name, settings) in names.iter().zip(settings) {
+        previews.push(Preview::with_limits(name, &settings?));
     }
 
-    let topic = cluster.topic(name)?;
-    let oldest_kept = preview.retention_ms.map_or(Moment::Earliest, |retention_ms| Moment::Time {
-        unix_ms: now_ms().saturating_sub_unsigned(retention_ms).max(0),
-        read_committed: false,
-    });
-    let starts = cluster.offsets(&topic, Moment::Earliest)?;
-    let kept = cluster.offsets(&topic, oldest_kept)?;
-    let ends = cluster.offsets(&topic, Moment::Latest { read_committed: false })?;
-    for partition in &topic.partitions {
-        let start = starts.get(partition.index)?;
-        let end = ends.get(partition.index)?;
-        let first_kept = match kept.get(partition.index)? {
-            ..0 => end,
-            offset => offset,
-        };
-        preview.offsets += end.abs_diff(start);
-        preview.expired_offsets += first_kept.abs_diff(start);
-    }
-
-    if let Some(retention_bytes) = preview.retention_bytes {
-        let sizes = sizes_of(cluster, &topic)?;
-        if sizes.len() < topic.partitions.len() {
-            return Err(Failure::new(format!("a leader of topic `{name}` has not reported its size; try again")));
+    let now_ms = now_ms();
+    let mut times = Vec::new();
+    let mut sized = Vec::new();
+    for (topic, preview) in topics.iter().zip(&previews) {
+        times.extend(preview.oldest_kept_ms(now_ms).map(|unix_ms| (topic, unix_ms)));
+        if preview.retention_bytes.is_some() {
+            sized.push(topic);
         }
-        preview.excess_bytes = sizes.iter().map(|size_bytes| size_bytes.saturating_sub(retention_bytes)).sum();
     }
-    Ok(preview)
+    let mut extents = block_on(Extents::look_up(cluster.brokers(), &topics.iter().collect::<Vec<_>>()));
+    block_on(extents.look_up_times(cluster.brokers(), &times));
+    let sizes = sizes_of(cluster, &sized)?;
+
+    for (topic, preview) in topics.iter().zip(&mut previews) {
+        let extent = extents.of(&topic.name, preview.oldest_kept_ms(now_ms))?;
+        preview.count_offsets(topic, extent)?;
+        preview.count_bytes(topic, sizes.get(topic.name.as_str()).map(Vec::as_slice).unwrap_or_default())?;
+    }
+    Ok(previews)
 }
 
-/// The bytes of each partition whose leader reports them.
-fn sizes_of(cluster: &mut Cluster, topic: &Topic) -> Result<Vec<u64>, Failure> {
-    let status = status_of(cluster, Some(topic.name.as_str()))?;
-    if status.url.is_empty() {
-        let partitions: Vec<_> = topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)).collect();
-        let sizes = wait(Sizes::of_leaders(cluster.brokers(), &partitions))?;
-        return Ok(topic.partitions.iter().filter_map(|partition| sizes.on_leader(&topic.name, partition)).collect());
+impl Preview {
+    fn with_limits(topic: &str, settings: &[Entry]) -> Self {
+        let [policy, retention_ms, retention_bytes] =
+            KEYS.map(|key| settings.iter().find(|entry| entry.key == key)?.value.as_deref());
+        let mut preview = Self { topic: topic.to_owned(), ..Self::default() };
+        if policy.is_some_and(|policy| policy.contains("delete")) {
+            // A negative value sets no limit, and does not parse.
+            preview.retention_ms = retention_ms.and_then(|value| value.parse().ok());
+            preview.retention_bytes = retention_bytes.and_then(|value| value.parse().ok());
+        }
+        preview
     }
 
-    let partitions = status.nodes.into_iter().flat_map(|node| node.partitions);
-    Ok(partitions.map(|it| it.local_bytes.max(it.remote_bytes + it.waiting_bytes)).collect())
+    fn oldest_kept_ms(&self, now_ms: i64) -> Option<i64> {
+        self.retention_ms.map(|retention_ms| now_ms.saturating_sub_unsigned(retention_ms).max(0))
+    }
+
+    fn count_offsets(&mut self, topic: &Topic, extent: Extent<'_>) -> Result<(), Failure> {
+        let kept = extent.times.unwrap_or(extent.starts);
+        for partition in &topic.partitions {
+            let start = extent.starts.get(partition.index)?;
+            let end = extent.ends.get(partition.index)?;
+            let first_kept = match kept.get(partition.index)? {
+                ..0 => end,
+                offset => offset.min(end),
+            };
+            self.offsets += end.abs_diff(start);
+            self.expired_offsets += first_kept.abs_diff(start);
+        }
+        Ok(())
+    }
+
+    fn count_bytes(&mut self, topic: &Topic, sizes: &[u64]) -> Result<(), Failure> {
+        let Some(retention_bytes) = self.retention_bytes else { return Ok(()) };
+        if sizes.len() < topic.partitions.len() {
+            let name = &topic.name;
+            return Err(Failure::new(format!("a leader of topic `{name}` has not reported its size; try again")));
+        }
+        self.excess_bytes = sizes.iter().map(|size_bytes| size_bytes.saturating_sub(retention_bytes)).sum();
+        Ok(())
+    }
+}
+
+/// By topic, the bytes of each partition whose leader reports them.
+fn sizes_of<'a>(cluster: &mut Cluster, topics: &[&'a Topic]) -> Result<BTreeMap<&'a str, Vec<u64>>, Failure> {
+    let names: Vec<_> = topics.iter().map(|topic| Some(topic.name.as_str())).collect();
+    let mut sizes = BTreeMap::new();
+    let mut local = Vec::new();
+    for (&topic, status) in topics.iter().zip(statuses_of(cluster, &names)) {
+        let status = status?;
+        if status.url.is_empty() {
+            local.push(topic);
+            continue;
+        }
+        let partitions = status.nodes.into_iter().flat_map(|node| node.partitions);
+        let of_partitions = partitions.map(|it| it.local_bytes.max(it.remote_bytes + it.waiting_bytes));
+        sizes.insert(topic.name.as_str(), of_partitions.collect());
+    }
+
+    let on_drives = wait(Sizes::of_topics(cluster.brokers(), &local))?;
+    for topic in local {
+        let of_partitions = topic.partitions.iter().filter_map(|partition| on_drives.on_leader(&topic.name, partition));
+        sizes.insert(topic.name.as_str(), of_partitions.collect());
+    }
+    Ok(sizes)
 }
 
 fn text_of(previews: &[Preview]) -> String {

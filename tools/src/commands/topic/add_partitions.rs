@@ -53,7 +53,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     }
     if !arguments.validate_only {
         let partitions = usize::try_from(after).unwrap_or(usize::MAX);
-        cluster.await_topic(&arguments.topic, |topic| is_ready(topic, partitions))?;
+        cluster.await_topics(&[arguments.topic.as_str()], |_, topic| is_ready(topic, partitions))?;
     }
     let added = Added {
         topic: arguments.topic.clone(),

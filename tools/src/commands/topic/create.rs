@@ -63,15 +63,21 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut created = Created { topics: Vec::new(), validate_only: arguments.validate_only };
     let mut failed = None;
     for result in &answer.topics {
-        match outcome(&mut cluster, arguments, result) {
+        match outcome(arguments, result) {
             Ok(topic) => created.topics.push(topic),
             Err(failure) => failed = failed.or(Some(failure)),
         }
     }
+
+    let new = created.topics.iter().filter(|topic| topic.created);
+    let names: Vec<&str> = new.map(|topic| topic.name.as_str()).collect();
+    let awaited = cluster.await_topics(&names, |_, topic| is_ready(topic, 1));
+    let given = arguments.config.iter().map(|(key, _)| key.as_str());
+    let failed = failed.map(|failure| keys::with_suggestion(failure, &mut cluster, given));
     if !created.topics.is_empty() {
         global.output().emit(&created, text_of)?;
     }
-    failed.map_or(Ok(()), Err)
+    failed.map_or(awaited, Err)
 }
 
 fn creatable(name: &str, arguments: &Arguments) -> CreatableTopic {
@@ -86,20 +92,12 @@ fn creatable(name: &str, arguments: &Arguments) -> CreatableTopic {
         .with_configs(arguments.config.iter().map(config).collect())
 }
 
-fn outcome(
-    cluster: &mut Cluster,
-    arguments: &Arguments,
-    result: &CreatableTopicResult,
-) -> Result<CreatedTopic, Failure> {
+fn outcome(arguments: &Arguments, result: &CreatableTopicResult) -> Result<CreatedTopic, Failure> {
     let name = result.name.0.to_string();
     let exists = result.error_code == ErrorCode::TopicAlreadyExists.code();
     if result.error_code != 0 && !(exists && arguments.if_not_exists) {
         let what = format!("cannot create topic `{name}`");
-        let failure = Failure::refused(what, result.error_code, result.error_message.as_deref());
-        return Err(keys::with_suggestion(failure, cluster, arguments.config.iter().map(|(key, _)| key.as_str())));
-    }
-    if !exists && !arguments.validate_only {
-        cluster.await_topic(&name, |topic| is_ready(topic, 1))?;
+        return Err(Failure::refused(what, result.error_code, result.error_message.as_deref()));
     }
     Ok(CreatedTopic {
         name,

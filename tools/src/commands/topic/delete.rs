@@ -51,10 +51,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             code = Some(ErrorCode::None);
         }
         match code {
-            Some(ErrorCode::None) => {
-                cluster.await_topic(&name, |topic| topic.error_code != 0)?;
-                done.deleted.push(name);
-            }
+            Some(ErrorCode::None) => done.deleted.push(name),
             Some(ErrorCode::UnknownTopicOrPartition) if arguments.if_exists => done.missing.push(name),
             Some(ErrorCode::UnknownTopicOrPartition) => failed = failed.or_else(|| Some(cluster.unknown_topic(&name))),
             _ => {
@@ -64,6 +61,9 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             }
         }
     }
+
+    let deleted: Vec<&str> = done.deleted.iter().map(String::as_str).collect();
+    cluster.await_topics(&deleted, |_, topic| topic.error_code != 0)?;
     if failed.is_none() || !done.deleted.is_empty() {
         global.output().emit(&done, text_of)?;
     }

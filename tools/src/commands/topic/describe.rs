@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_admin::extents::{Extent, Extents};
 use thalweg_admin::sizes::Sizes;
-use thalweg_client::metadata::Partition;
-use thalweg_client::offsets::Moment;
+use thalweg_client::block_on;
+use thalweg_client::metadata::{Partition, Topic};
 use thalweg_messages::admin::PartitionFork;
+use thalweg_messages::remote::NodeStatus;
 use thalweg_protocol::ErrorCode;
 
 use super::forks;
 use crate::cli::Global;
 use crate::cluster::{Cluster, offset_or_warn, wait};
-use crate::commands::config::{Entry, Resource, describe};
+use crate::commands::config::{Documentation, Entry, Resource, describe_each};
 use crate::commands::remote;
 use crate::failure::Failure;
 use crate::output::{Table, bytes, commas, count, or_dash};
@@ -70,30 +72,61 @@ struct Remote {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let mut topics = Vec::new();
-    for name in &arguments.topics {
-        topics.push(describe_topic(&mut cluster, name)?);
-    }
+    let names: Vec<&str> = arguments.topics.iter().map(String::as_str).collect();
+    // Only the JSON has each setting's documentation.
+    let documentation = if global.json { Documentation::Included } else { Documentation::Omitted };
+    let topics = describe(&mut cluster, &names, documentation)?;
     global
         .output()
         .emit(&Described { topics }, |described| described.topics.iter().map(text_of).collect::<Vec<_>>().join("\n"))
 }
 
-fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, Failure> {
-    let topic = cluster.topic(name)?;
-    let starts = cluster.offsets(&topic, Moment::Earliest)?;
-    let ends = cluster.offsets(&topic, Moment::Latest { read_committed: false })?;
-    let partitions: Vec<_> = topic.partitions.iter().map(|partition| (name, partition)).collect();
-    let sizes = wait(Sizes::of_leaders(cluster.brokers(), &partitions))?;
-    let config = match describe(cluster, &Resource::Topic(name.to_owned()), &[]) {
+fn describe(
+    cluster: &mut Cluster,
+    names: &[&str],
+    documentation: Documentation,
+) -> Result<Vec<DescribedTopic>, Failure> {
+    let topics = cluster.topics_named(names)?;
+    let topics: Vec<&Topic> = topics.iter().collect();
+    let extents = block_on(Extents::look_up(cluster.brokers(), &topics));
+    let extents = names.iter().map(|name| extents.of(name, None)).collect::<Result<Vec<_>, _>>()?;
+    let sizes = wait(Sizes::of_topics(cluster.brokers(), &topics))?;
+
+    let resources: Vec<_> = names.iter().map(|name| Resource::Topic((*name).to_owned())).collect();
+    let settings = describe_each(cluster, &resources, &[], documentation);
+    let mut stores = remote::statuses_of(cluster, &names.iter().copied().map(Some).collect::<Vec<_>>()).into_iter();
+    let mut forks = forks::forks_of(cluster, names).into_iter();
+
+    let mut described = Vec::new();
+    for ((topic, extent), settings) in topics.into_iter().zip(extents).zip(settings) {
+        let config = own_settings(&topic.name, settings)?;
+        // Other brokers lack the request.
+        let nodes = stores.next().and_then(Result::ok).map(|status| status.nodes).unwrap_or_default();
+        described.push(DescribedTopic {
+            name: topic.name.clone(),
+            id: topic.id_text(),
+            internal: topic.internal,
+            replication_factor: topic.replication_factor(),
+            partitions: partitions_of(topic, extent, &sizes, &nodes),
+            forks: forks.next().unwrap_or_default(),
+            config,
+        });
+    }
+    Ok(described)
+}
+
+/// `None` if the user may not see them.
+fn own_settings(name: &str, described: Result<Vec<Entry>, Failure>) -> Result<Option<Vec<Entry>>, Failure> {
+    match described {
         Err(failure) if failure.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
             progress::note(format!("note: the settings of `{name}` need the operation describe-configs"));
-            None
+            Ok(None)
         }
-        described => Some(described?.into_iter().filter(Entry::is_set_on_topic).collect()),
-    };
-    // Other brokers lack the request.
-    let nodes = remote::status_of(cluster, Some(name)).map(|status| status.nodes).unwrap_or_default();
+        described => Ok(Some(described?.into_iter().filter(Entry::is_set_on_topic).collect())),
+    }
+}
+
+fn partitions_of(topic: &Topic, extent: Extent<'_>, sizes: &Sizes, nodes: &[NodeStatus]) -> Vec<DescribedPartition> {
     let remote: BTreeMap<_, _> = nodes
         .iter()
         .flat_map(|node| &node.partitions)
@@ -111,20 +144,12 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
         replicas: partition.replicas.clone(),
         in_sync: partition.in_sync.clone(),
         offline: partition.offline.clone(),
-        start_offset: starts.get(partition.index).ok(),
-        end_offset: offset_or_warn(&ends, name, partition.index),
-        size_bytes: sizes.on_leader(name, partition),
+        start_offset: extent.starts.get(partition.index).ok(),
+        end_offset: offset_or_warn(extent.ends, &topic.name, partition.index),
+        size_bytes: sizes.on_leader(&topic.name, partition),
         remote: remote.get(&partition.index).copied(),
     };
-    Ok(DescribedTopic {
-        replication_factor: topic.replication_factor(),
-        partitions: topic.partitions.iter().map(partition).collect(),
-        forks: forks::forks_of(cluster, name).unwrap_or_default(),
-        config,
-        id: topic.id_text(),
-        name: topic.name,
-        internal: topic.internal,
-    })
+    topic.partitions.iter().map(partition).collect()
 }
 
 fn text_of(topic: &DescribedTopic) -> String {

@@ -6,12 +6,15 @@ use thalweg_text::time::format_ms;
 use crate::cluster::Cluster;
 use crate::output::Table;
 
-/// Oldest first within each partition. `None` if the broker lacks the request, or the user may not describe the cluster.
-pub(crate) fn forks_of(cluster: &mut Cluster, topic: &str) -> Option<Vec<PartitionFork>> {
-    match cluster.admin(&AdminRequest::Forks { topic: topic.to_owned() }) {
-        Ok(AdminReply::Forks(forks)) => Some(forks),
-        _ => None,
-    }
+/// The forks of each topic, oldest first within each partition. A topic has none if the broker lacks the request, or the
+/// user may not describe the cluster.
+pub(crate) fn forks_of(cluster: &mut Cluster, topics: &[&str]) -> Vec<Vec<PartitionFork>> {
+    let requests: Vec<_> = topics.iter().map(|topic| AdminRequest::Forks { topic: (*topic).to_owned() }).collect();
+    let forks = cluster.admin_all(&requests).into_iter().map(|reply| match reply {
+        Ok(AdminReply::Forks(forks)) => forks,
+        _ => Vec::new(),
+    });
+    forks.collect()
 }
 
 /// Empty without forks.

@@ -53,9 +53,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut cluster = Cluster::connect(global)?;
     let (mut topics, wanted) = (cluster.topics()?, arguments.filter.as_deref().unwrap_or_default());
     topics.retain(|topic| (arguments.all || !topic.internal) && topic.name.contains(wanted));
-    let partitions = topics.iter().flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.as_str(), it)));
     let (sizes, sample) = if arguments.long {
-        (wait(Sizes::of_leaders(cluster.brokers(), &partitions.collect::<Vec<_>>()))?, rates(cluster, RATES))
+        (wait(Sizes::of_topics(cluster.brokers(), &topics.iter().collect::<Vec<_>>()))?, rates(cluster, RATES))
     } else {
         (Sizes::default(), None)
     };

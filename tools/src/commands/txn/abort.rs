@@ -6,6 +6,7 @@
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use thalweg_admin::lists::only;
 use thalweg_admin::transactions;
 use thalweg_client::topic_name;
 use thalweg_protocol::error::ErrorCode;
@@ -54,7 +55,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 }
 
 fn by_id(cluster: &mut Cluster, id: &str) -> Result<Aborted, Failure> {
-    let before = find::describe(cluster, id)?;
+    let before = only(find::describe(cluster, &[id])?);
     let was_running = matches!(&*before.transaction_state, "Ongoing" | "PrepareAbort");
     wait(transactions::abort(cluster.brokers(), &before))?;
     let state = before.transaction_state.to_string();
@@ -62,14 +63,15 @@ fn by_id(cluster: &mut Cluster, id: &str) -> Result<Aborted, Failure> {
 }
 
 fn by_partition(cluster: &mut Cluster, topic: &str, partition: i32, start_offset: i64) -> Result<Aborted, Failure> {
-    let producers = producers::of(cluster, topic, partition)?;
-    let found = producers.iter().find(|producer| producer.current_txn_start_offset == start_offset);
-    let producer = found.ok_or_else(|| {
+    let found = cluster.topic(topic)?;
+    let is_wanted = |producer: &ProducerState| producer.current_txn_start_offset == start_offset;
+    let producers = only(producers::of(cluster, &[(&found, partition)], is_wanted)?);
+    let producer = producers.first().ok_or_else(|| {
         Failure::new(format!("no open transaction of {topic}-{partition} begins at offset {start_offset}"))
             .hint(format!("thalweg txn hanging --topic {topic} --partition {partition}"))
     })?;
     let request = WriteTxnMarkersRequest::default().with_markers(vec![marker(producer, topic, partition)]);
-    let leader = producers::leader(cluster, topic, partition)?;
+    let leader = producers::leader(&found, partition)?;
     let answer = cluster.node(leader)?.call(&request)?;
     let results = answer.markers.into_iter().flat_map(|marker| marker.topics).flat_map(|topic| topic.partitions);
     let code = results.map(|result| result.error_code).next().unwrap_or(ErrorCode::UnknownServerError.code());

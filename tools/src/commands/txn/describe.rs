@@ -3,6 +3,7 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_client::metadata::known;
+use thalweg_protocol::messages::describe_transactions_response::TransactionState;
 
 use super::find;
 use crate::cli::Global;
@@ -43,17 +44,14 @@ struct Partitions {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let mut transactions = Vec::new();
-    for id in &arguments.ids {
-        transactions.push(describe(&mut cluster, id)?);
-    }
+    let ids: Vec<&str> = arguments.ids.iter().map(String::as_str).collect();
+    let transactions = find::describe(&mut cluster, &ids)?.into_iter().map(transaction).collect();
     global.output().emit(&Described { transactions }, |described| {
         described.transactions.iter().map(text_of).collect::<Vec<_>>().join("\n")
     })
 }
 
-fn describe(cluster: &mut Cluster, id: &str) -> Result<Transaction, Failure> {
-    let state = find::describe(cluster, id)?;
+fn transaction(state: TransactionState) -> Transaction {
     let started_ms = known(state.transaction_start_time_ms);
     let is_over = state.transaction_state.starts_with("Complete");
     let partitions = state.topics.into_iter().map(|topic| {
@@ -61,8 +59,8 @@ fn describe(cluster: &mut Cluster, id: &str) -> Result<Transaction, Failure> {
         partitions.sort();
         Partitions { topic: topic.topic.0.to_string(), partitions }
     });
-    Ok(Transaction {
-        transactional_id: id.to_owned(),
+    Transaction {
+        transactional_id: state.transactional_id.0.to_string(),
         state: state.transaction_state.to_string(),
         producer_id: state.producer_id.0,
         producer_epoch: state.producer_epoch,
@@ -70,7 +68,7 @@ fn describe(cluster: &mut Cluster, id: &str) -> Result<Transaction, Failure> {
         started_ms,
         running_ms: started_ms.filter(|_| !is_over).map(|started_ms| now_ms().saturating_sub(started_ms)),
         partitions: partitions.collect(),
-    })
+    }
 }
 
 fn text_of(transaction: &Transaction) -> String {

@@ -6,7 +6,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_protocol::messages::describe_transactions_response::TransactionState;
 
-use crate::cluster::{Cluster, wait};
+use crate::cluster::{Cluster, wait, wait_all};
 use crate::failure::Failure;
 
 /// A transactional id as its coordinator lists it.
@@ -45,9 +45,9 @@ pub(crate) fn check_whole(cluster: &mut Cluster) -> Result<(), Failure> {
 
 const STATES_HINT: &str = "states are Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit and CompleteAbort";
 
-/// One transactional id, as its coordinator describes it.
-pub(crate) fn describe(cluster: &mut Cluster, id: &str) -> Result<TransactionState, Failure> {
-    wait(transactions::describe(cluster.brokers(), id)).map_err(|failure| match failure.code() {
+/// Transactional ids, as their coordinators describe them.
+pub(crate) fn describe(cluster: &mut Cluster, ids: &[&str]) -> Result<Vec<TransactionState>, Failure> {
+    wait_all(transactions::describe_all(cluster.brokers(), ids)).map_err(|failure| match failure.code() {
         Some(ErrorCode::TransactionalIdNotFound) => {
             failure.hint("`thalweg txn list` shows all ids; by default, an unused id expires after a week")
         }

@@ -3,11 +3,13 @@
 //! A transaction hangs if it is open in a partition and no coordinator will end it: its producer is unknown, has
 //! another epoch, or has not added that partition. Only transactions older than the maximum timeout are checked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_client::metadata::Topic;
 use thalweg_protocol::messages::describe_producers_response::ProducerState;
+use thalweg_protocol::messages::describe_transactions_response::TransactionState;
 use thalweg_protocol::messages::{ListTransactionsRequest, ProducerId};
 
 use super::{find, producers};
@@ -16,6 +18,8 @@ use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::Table;
 use crate::time::{format_ms, now_ms, parse_duration};
+
+const PRODUCERS_PER_REQUEST_MAX: usize = 10_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -52,17 +56,24 @@ struct Row {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
+    let topics = match &arguments.topic {
+        Some(topic) => vec![cluster.topic(topic)?],
+        None => cluster.topics()?,
+    };
+    let partitions = partitions(&topics, arguments.partition);
+
+    let before_ms = now_ms().saturating_sub(arguments.max_transaction_timeout);
+    let is_suspect =
+        |producer: &ProducerState| producer.current_txn_start_offset >= 0 && producer.last_timestamp < before_ms;
+    let suspects = producers::of(&mut cluster, &partitions, is_suspect)?;
+    let owners = owners(&mut cluster, suspects.iter().flatten().map(|suspect| suspect.producer_id).collect())?;
+
     let mut transactions = Vec::new();
-    for (topic, partition) in partitions(&mut cluster, arguments)? {
-        let open = producers::of(&mut cluster, &topic, partition)?;
-        let before_ms = now_ms().saturating_sub(arguments.max_transaction_timeout);
-        let is_old = |producer: &ProducerState| producer.last_timestamp < before_ms;
-        let suspects: Vec<_> =
-            open.into_iter().filter(|producer| producer.current_txn_start_offset >= 0 && is_old(producer)).collect();
-        let owners = owners(&mut cluster, &suspects)?;
+    for ((topic, partition), suspects) in partitions.into_iter().zip(suspects) {
         for suspect in suspects {
-            if !is_looked_after(&mut cluster, owners.get(&suspect.producer_id.0), (&topic, partition), &suspect)? {
-                transactions.push(row(topic.clone(), partition, &suspect));
+            let owner = owners.get(&suspect.producer_id.0);
+            if !owner.is_some_and(|owner| is_looked_after(owner, &topic.name, partition, &suspect)) {
+                transactions.push(row(topic.name.clone(), partition, &suspect));
             }
         }
     }
@@ -81,46 +92,42 @@ fn row(topic: String, partition: i32, producer: &ProducerState) -> Row {
     }
 }
 
-/// The named partitions, or all.
-fn partitions(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<(String, i32)>, Failure> {
-    if let (Some(topic), Some(partition)) = (&arguments.topic, arguments.partition) {
-        return Ok(vec![(topic.clone(), partition)]);
+/// The named partition, or all.
+fn partitions(topics: &[Topic], named: Option<i32>) -> Vec<(&Topic, i32)> {
+    let mut partitions = Vec::new();
+    for topic in topics {
+        match named {
+            Some(partition) => partitions.push((topic, partition)),
+            None => partitions.extend(topic.partitions.iter().map(|partition| (topic, partition.index))),
+        }
     }
-    let topics = match &arguments.topic {
-        Some(topic) => vec![cluster.topic(topic)?],
-        None => cluster.topics()?,
-    };
-    let named = topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index)).collect::<Vec<_>>()
-    });
-    Ok(named.collect())
+    partitions
 }
 
-/// The transactional id of each producer, where a coordinator knows it.
-fn owners(cluster: &mut Cluster, suspects: &[ProducerState]) -> Result<BTreeMap<i64, String>, Failure> {
-    if suspects.is_empty() {
+/// The transaction of each producer that a coordinator knows, by the producer's id.
+fn owners(cluster: &mut Cluster, producers: BTreeSet<ProducerId>) -> Result<BTreeMap<i64, TransactionState>, Failure> {
+    if producers.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let ids = suspects.iter().map(|producer| ProducerId(producer.producer_id.0)).collect();
-    let request = ListTransactionsRequest::default().with_producer_id_filters(ids).with_duration_filter(-1);
     // A transaction whose coordinator is offline may be committed already, and must not pass for a hanging one.
     find::check_whole(cluster)?;
-    let listed = find::all(cluster, &request)?;
-    Ok(listed.into_iter().map(|listed| (listed.producer_id, listed.id)).collect())
+
+    let mut listed = Vec::new();
+    for some in Vec::from_iter(producers).chunks(PRODUCERS_PER_REQUEST_MAX) {
+        let request =
+            ListTransactionsRequest::default().with_producer_id_filters(some.to_vec()).with_duration_filter(-1);
+        listed.extend(find::all(cluster, &request)?);
+    }
+    let ids: Vec<&str> = listed.iter().map(|listed| listed.id.as_str()).collect();
+    let states = find::describe(cluster, &ids)?;
+    Ok(listed.iter().map(|listed| listed.producer_id).zip(states).collect())
 }
 
-/// Whether a coordinator will end the transaction in this partition.
-fn is_looked_after(
-    cluster: &mut Cluster,
-    owner: Option<&String>,
-    (topic, partition): (&str, i32),
-    suspect: &ProducerState,
-) -> Result<bool, Failure> {
-    let Some(owner) = owner else { return Ok(false) };
-    let state = find::describe(cluster, owner)?;
+/// Whether the owner's coordinator will end the transaction in this partition.
+fn is_looked_after(owner: &TransactionState, topic: &str, partition: i32, suspect: &ProducerState) -> bool {
     let has_partition =
-        state.topics.iter().any(|known| known.topic.0.as_str() == topic && known.partitions.contains(&partition));
-    Ok(has_partition && i32::from(state.producer_epoch) >= suspect.producer_epoch)
+        owner.topics.iter().any(|known| known.topic.0.as_str() == topic && known.partitions.contains(&partition));
+    has_partition && i32::from(owner.producer_epoch) >= suspect.producer_epoch
 }
 
 fn text_of(hanging: &Hanging) -> String {

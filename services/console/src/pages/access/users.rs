@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_admin::access::roles::Roles;
 use thalweg_admin::access::users::{self, Hashes, MECHANISMS};
+use thalweg_admin::lists::only;
 use thalweg_client::To;
 use thalweg_model::security::Principal;
 use thalweg_model::security::acl::Operation;
@@ -115,7 +116,7 @@ fn with_password<'a>(
             return Err(Problem::invalid("The passwords are empty or differ. Nothing was changed."));
         }
         let hashes = visit.console.workers.run(move || Hashes::of(&password, &wanted)).await;
-        users::set_password(&mut visit.client(), name, hashes, &has).await?;
+        only(users::alter(&mut visit.client(), &[users::Change::password(name, hashes, &has)]).await)?;
         Ok(Done::new(format!("User `{name}` {}.", if has.is_empty() { "is created" } else { "has another password" })))
     };
     Plan::new(command, apply)
@@ -163,7 +164,7 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
     // A user that was created again has another salt.
     visit.image().security.scram_of(name).for_each(|(_, credential)| visit.review.depends_on(&credential.salt));
     let apply = async {
-        users::delete(&mut visit.client(), name, &has).await?;
+        only(users::alter(&mut visit.client(), &[users::Change::removal(name, &has)]).await)?;
         Ok(Done::new(format!("User `{name}` is deleted.")))
     };
     let plan = Plan::new(Command::new("user delete").operand(name), apply)

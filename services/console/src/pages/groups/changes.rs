@@ -2,6 +2,7 @@
 
 use thalweg_admin::groups::reset::{self, Goal, Target, Targets};
 use thalweg_admin::groups::{self, Listed};
+use thalweg_admin::lists::only;
 use thalweg_admin::scope;
 use thalweg_model::security::acl::Operation;
 use thalweg_text::time::format_ms;
@@ -53,8 +54,8 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             .option("--topic", &named)
             .flag("--all-topics", named.is_empty());
         let ((target, command), mut client) = (target(&visit.form, visit.review.now_ms(), command)?, visit.client());
-        let goal = Goal { scopes, targets: Targets::Same(target) };
-        let mut plan = reset::Plan::new(&mut client, std::slice::from_ref(&group), name, &goal).await?;
+        let goal = Goal { group: name.to_owned(), scopes, targets: Targets::Same(target) };
+        let mut plan = only(reset::plan(&mut client, std::slice::from_ref(&group), &[goal]).await)?;
         // The coordinator would commit the other topics, and refuse only this one.
         plan.changes.iter().try_for_each(|change| visit.require(Operation::Read, On::Topic(&change.topic)))?;
         let image = visit.image();
@@ -74,7 +75,7 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             (-shifts().filter(|it| *it < 0).sum::<i128>(), shifts().filter(|it| *it > 0).sum::<i128>());
         let (table, partitions) = (table(visit, &plan.changes), count(plan.changes.len(), "partition"));
         let done = Done::new(format!("The offsets in {partitions} are reset."));
-        let apply = async move { Ok(plan.commit(&mut client).await.map(|()| done)?) };
+        let apply = async move { Ok(only(reset::commit(&mut client, &[plan]).await).map(|()| done)?) };
         Ok(Plan::new(command.flag("--execute", true), apply)
             .effect(format!("The group gets other offsets in {partitions}."))
             .effects((again > 0).then(|| format!("It will read {} again.", count(again, "record"))))
@@ -114,12 +115,12 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
     let group = named(visit).await?;
     let name = group.group.as_str();
     let apply = async {
-        groups::delete(&mut visit.client(), name).await?;
+        only(groups::delete(&mut visit.client(), &[name]).await)?;
         Ok(Done::new(format!("Group `{name}` is deleted.")).then("groups"))
     };
     let plan = async {
         visit.require(Operation::Delete, On::Group(name))?;
-        reset::check_idle(&mut visit.client(), &group).await?;
+        only(reset::check_idle(&mut visit.client(), &[&group]).await)?;
         // A group has no id. One that has committed meanwhile is still in use.
         for (partition, commit) in groups::committed::of(&mut visit.client(), name, group.is_share()).await? {
             visit.review.depends_on(&(partition, commit.offset));

@@ -8,9 +8,10 @@ mod totals;
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use thalweg_admin::groups::lag::{GroupLag, Meter};
+use thalweg_admin::groups::lag::{GroupLag, of_described};
 use thalweg_admin::groups::members::{self, Described, Member};
 use thalweg_admin::groups::{self, Listed};
+use thalweg_admin::lists::only;
 use thalweg_client::Brokers as _;
 use thalweg_client::coordinator::Key;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
@@ -88,10 +89,10 @@ async fn named(visit: &Visit) -> Result<Listed> {
 pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let (listed, mut client) = (named(visit).await?, visit.client());
     let measured = async {
-        let mut described = members::describe(&mut client, &listed).await?;
+        let mut described = only(members::describe(&mut client, &[&listed]).await)?;
         // The members of a classic group name their topics themselves, whatever the visitor may see.
         described.members.iter_mut().for_each(|it| it.assigned.retain(|it| visit.may_see(On::Topic(&it.topic))));
-        let lag = Meter::default().lag_of(&mut client, &described, &[]).await;
+        let lag = only(of_described(&mut client, &[&described], &[]).await);
         Ok::<_, Problem>((described, lag.map_err(Problem::from)))
     };
     let (measured, figures) = tokio::join!(measured, visit.console.figures.groups.latest());

@@ -163,7 +163,7 @@ async fn forecast(visit: &Visit, owner: Owner<'_>, Change { key, value }: Change
     let mut client = visit.client();
     let now_ms = crate::now_ms();
     match owner {
-        Owner::Topic(name) => expiry::of_topic(&mut client, name, &changes, now_ms).await,
+        Owner::Topic(name) => expiry::of_topics(&mut client, &[(name, changes.as_slice())], now_ms).await,
         Owner::Node(id) => expiry::of_defaults(&mut client, Nodes::One(id), &changes, now_ms).await,
         Owner::AllNodes => expiry::of_defaults(&mut client, Nodes::All, &changes, now_ms).await,
     }

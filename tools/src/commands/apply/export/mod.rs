@@ -81,9 +81,12 @@ fn add_topics(site: &mut Site, document: &mut Map) -> Result<()> {
 }
 
 fn add_groups(site: &mut Site, document: &mut Map) -> Result<()> {
+    let names = site.configured_groups()?;
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+
     let mut section = Map::default();
-    for name in &site.configured_groups()? {
-        let own = site.own_settings_of_group(name)?;
+    for (name, own) in names.iter().zip(site.own_settings_of_groups(&names)) {
+        let own = own?;
         if !own.is_empty() {
             section.nest(name, file::groups::write(name, &own));
         }

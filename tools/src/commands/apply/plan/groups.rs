@@ -4,25 +4,43 @@ use thalweg_protocol::ErrorCode;
 
 use super::settings::{self, Owner};
 use super::topic_requests::Mode;
-use super::{Action, Plan, Pruning, Result, Site};
+use super::{Action, Batch, Plan, Pruning, Result, Site};
+use crate::commands::apply::file::Place;
 use crate::commands::apply::site::unless_denied;
-use crate::commands::config::{self, Change, Resource};
+use crate::commands::config::{Alteration, Change, Resource};
+
+/// The changes of a group of the file.
+struct Update<'a> {
+    alteration: Alteration,
+    place: &'a Place,
+}
 
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let Some(wanted) = &plan.file.groups else { return Ok(()) };
-    for (name, group) in wanted {
-        let Some(config) = &group.config else { continue };
-        let mut has = site.own_settings_of_group(name).map_err(group.place.blame())?;
+    let configured: Vec<_> =
+        wanted.iter().filter_map(|(name, group)| Some((name.as_str(), &group.place, group.config.as_ref()?))).collect();
+    let names: Vec<&str> = configured.iter().map(|(name, _, _)| *name).collect();
+
+    let mut updates = Batch::new();
+    let mut resets = Batch::new();
+    for ((name, place, config), has) in configured.into_iter().zip(site.own_settings_of_groups(&names)) {
+        let mut has = has.map_err(place.blame())?;
         if plan.linked.copies_group(name) {
             // The others may be the link's.
             has.retain(|entry| config.contains_key(&entry.key));
         }
         has.retain(|entry| config.contains_key(&entry.key) || !plan.spared.keeps_group_setting(name, &entry.key));
-        let send = move |site: &mut Site, changes: &[Change], mode: Mode| {
-            alter(site, name, changes, mode).map_err(group.place.blame())
-        };
-        settings::plan(plan, site, Owner { kind: "group", name, has: &has, wanted: config }, send)?;
+
+        let compared = settings::compare(plan, Owner { kind: "group", name, has: &has, wanted: config });
+        let alteration = Alteration { resource: Resource::Group(name.to_owned()), changes: compared.changes };
+        let batch = if compared.is_resetting { &mut resets } else { &mut updates };
+        batch.push(compared.differences, Update { alteration, place });
     }
+    for batch in [&updates, &resets] {
+        update(site, batch.items(), Mode::Validate).into_iter().collect::<Result<()>>()?;
+    }
+    plan.add_all(updates, |site, updates| update(site, updates, Mode::Execute));
+    plan.prune_all(resets, |site, resets| update(site, resets, Mode::Execute));
 
     let existing = match plan.pruning {
         Pruning::On => site.configured_groups()?,
@@ -33,33 +51,34 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let mut extra = existing.clone();
     extra.retain(|name| !wanted.contains_key(*name) && !keep.have(name) && !plan.linked.copies_group(name));
     plan.check_kept(keep, &existing, &extra)?;
-    extra.into_iter().try_for_each(|name| prune(plan, site, name.to_owned()))
+    prune(plan, site, &extra)
 }
 
-fn prune(plan: &mut Plan<'_>, site: &mut Site, name: String) -> Result<()> {
-    let mut has = match site.own_settings_of_group(&name) {
+fn prune(plan: &mut Plan<'_>, site: &mut Site, names: &[&str]) -> Result<()> {
+    let mut resets = Batch::new();
+    for (&name, has) in names.iter().zip(site.own_settings_of_groups(names)) {
+        let is_denied = has.as_ref().is_err_and(|failure| failure.code() == Some(ErrorCode::GroupAuthorizationFailed));
         // A team may have rights on its own groups only.
-        Err(failure) if plan.pruning == Pruning::Off && failure.code() == Some(ErrorCode::GroupAuthorizationFailed) => {
-            return Ok(());
+        if is_denied && plan.pruning == Pruning::Off {
+            continue;
         }
-        has => has?,
-    };
-    has.retain(|entry| !plan.spared.keeps_group_setting(&name, &entry.key));
-    if has.is_empty() {
-        return Ok(());
-    }
+        let mut has = has?;
+        has.retain(|entry| !plan.spared.keeps_group_setting(name, &entry.key));
+        if has.is_empty() {
+            continue;
+        }
 
-    let keys: Vec<_> = has.iter().map(|entry| entry.key.as_str()).collect();
-    let resets: Vec<_> = keys.iter().map(|key| Change::unset(key)).collect();
-    let difference = Action::Delete.of("group", &name, format!("only its settings: {}", keys.join(", ")));
-    plan.prune(vec![difference], move |site| alter(site, &name, &resets, Mode::Execute));
+        let keys: Vec<_> = has.iter().map(|entry| entry.key.as_str()).collect();
+        let changes = keys.iter().map(|key| Change::unset(key)).collect();
+        let difference = Action::Delete.of("group", name, format!("only its settings: {}", keys.join(", ")));
+        resets.push(vec![difference], Alteration { resource: Resource::Group(name.to_owned()), changes });
+    }
+    plan.prune_all(resets, |site, resets| settings::alter(site, resets, Mode::Execute));
     Ok(())
 }
 
-fn alter(site: &mut Site, name: &str, changes: &[Change], mode: Mode) -> Result<()> {
-    match config::alter(&mut site.cluster, &Resource::Group(name.to_owned()), changes, mode == Mode::Validate) {
-        // A user who may only read can look for a drift, and the file's own rules may give the right.
-        Err(failure) if mode == Mode::Validate && failure.code() == Some(ErrorCode::GroupAuthorizationFailed) => Ok(()),
-        outcome => outcome,
-    }
+fn update(site: &mut Site, updates: &[Update<'_>], mode: Mode) -> Vec<Result<()>> {
+    let alterations: Vec<_> = updates.iter().map(|update| update.alteration.clone()).collect();
+    let outcomes = settings::alter(site, &alterations, mode);
+    updates.iter().zip(outcomes).map(|(update, outcome)| outcome.map_err(update.place.blame())).collect()
 }

@@ -8,6 +8,7 @@ mod rules;
 mod schemas;
 mod settings;
 mod spared;
+mod step;
 mod topic_requests;
 mod topics;
 mod users;
@@ -17,17 +18,20 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::{Serialize, Serializer};
+use thalweg_admin::expiry;
+use thalweg_client::block_on;
 use thalweg_messages::loss::Losses;
 
 use self::spared::Spared;
+use self::step::{Batch, Step};
 use super::Result;
 use super::file::keep::Patterns;
 use super::file::{File, Placed};
 use super::site::{Linked, Site, unless_denied};
-use crate::commands::config::{self, Change, Resource};
+use crate::commands::config::Change;
 use crate::escape::printable;
 use crate::failure::Failure;
-use crate::progress;
+use crate::{progress, time};
 
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -50,13 +54,6 @@ pub(super) struct Difference {
     pub(super) kind: &'static str,
     pub(super) name: String,
     pub(super) detail: String,
-}
-
-type Work<'a> = Box<dyn FnOnce(&mut Site) -> Result<()> + 'a>;
-
-struct Step<'a> {
-    differences: Vec<Difference>,
-    work: Work<'a>,
 }
 
 pub(super) struct Plan<'a> {
@@ -152,19 +149,27 @@ impl<'a> Plan<'a> {
         Ok(plan)
     }
 
+    /// Adds a step that succeeds or fails as a whole.
     fn add(&mut self, differences: Vec<Difference>, work: impl FnOnce(&mut Site) -> Result<()> + 'a) {
-        assert!(differences.iter().all(|difference| difference.action != Action::Delete), "a deletion needs `prune`");
-        if !differences.is_empty() {
-            self.additions.push(Step { differences, work: Box::new(work) });
-        }
+        self.add_all(Batch::of(differences, ()), |site, _| vec![work(site)]);
     }
 
-    /// The deletion that is planned last runs first.
+    /// `work` returns an outcome for each item.
+    fn add_all<T: 'a>(&mut self, batch: Batch<T>, work: impl FnOnce(&mut Site, &[T]) -> Vec<Result<()>> + 'a) {
+        assert!(batch.differences().all(|difference| difference.action != Action::Delete), "a deletion needs `prune`");
+        self.additions.extend(batch.into_step(work));
+    }
+
+    /// Like [`Self::add`], for a deletion.
     fn prune(&mut self, differences: Vec<Difference>, work: impl FnOnce(&mut Site) -> Result<()> + 'a) {
+        self.prune_all(Batch::of(differences, ()), |site, _| vec![work(site)]);
+    }
+
+    /// Like [`Self::add_all`], for deletions. The one that is planned last runs first.
+    fn prune_all<T: 'a>(&mut self, batch: Batch<T>, work: impl FnOnce(&mut Site, &[T]) -> Vec<Result<()>> + 'a) {
         match self.pruning {
-            Pruning::On if differences.is_empty() => {}
-            Pruning::On => self.deletions.push(Step { differences, work: Box::new(work) }),
-            Pruning::Off => self.extra.extend(differences),
+            Pruning::On => self.deletions.extend(batch.reversed().into_step(work)),
+            Pruning::Off => self.extra.extend(batch.differences().cloned()),
         }
     }
 
@@ -182,17 +187,14 @@ impl<'a> Plan<'a> {
     }
 
     /// The stored records that changed settings would expire. The deletions of `--prune` are its purpose, and no loss.
-    pub(super) fn losses(&self, site: &mut Site) -> Result<Losses> {
-        let mut losses = Losses::default();
-        for (topic, changes) in &self.topic_changes {
-            losses.extend(config::forecast(&mut site.cluster, &Resource::Topic((*topic).to_owned()), changes)?);
-        }
-        Ok(losses)
+    pub(super) fn losses(&self, site: &mut Site) -> Losses {
+        let changes: Vec<_> = self.topic_changes.iter().map(|(topic, changes)| (*topic, changes.as_slice())).collect();
+        block_on(expiry::of_topics(site.cluster.brokers(), &changes, time::now_ms()))
     }
 
     pub(super) fn changes(&self) -> Vec<Difference> {
         let steps = self.additions.iter().chain(self.deletions.iter().rev()).chain(&self.own_password);
-        steps.flat_map(|step| step.differences.iter().cloned()).collect()
+        steps.flat_map(|step| step.differences().cloned()).collect()
     }
 
     /// The deletions that are left out, because a restore or a switch has brought their items.
@@ -200,15 +202,13 @@ impl<'a> Plan<'a> {
         self.spared.differences()
     }
 
-    /// `done` gets the changes that were made, also if a later one fails.
+    /// `done` gets the changes that were made, also if others fail.
     pub(super) fn execute(self, site: &mut Site, done: &mut Vec<Difference>) -> Result<()> {
         let total = self.changes().len();
         let mut run = |step: Step<'_>, site: &mut Site| {
             progress::show(format!("made {} of {total} changes", done.len()));
-            (step.work)(site)
-                .map_err(|failure| failure.and_hint("a second run continues with the remaining changes"))?;
-            done.extend(step.differences);
-            Ok::<_, Failure>(())
+            step.run(site, done)
+                .map_err(|failure| failure.and_hint("a second run continues with the remaining changes"))
         };
 
         if !self.additions.is_empty() {
@@ -235,7 +235,7 @@ fn await_additions(file: &File, site: &mut Site, pruning: Pruning) -> Result<()>
 
 fn check_additions(file: &File, site: &mut Site, pruning: Pruning) -> Result<()> {
     let plan = Plan::compare(file, site, pruning)?;
-    match plan.additions.iter().flat_map(|step| &step.differences).next() {
+    match plan.additions.iter().flat_map(Step::differences).next() {
         None => Ok(()),
         Some(Difference { kind, name, detail, .. }) => {
             Err(Failure::new(format!("{kind} `{name}` still differs: {detail}"))

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_admin::access::quotas::{self, Entity};
+use thalweg_admin::access::quotas::{self, Change, Entity};
 use thalweg_client::To;
 
-use super::{Action, Plan, Result, Site};
-use crate::cluster::wait;
+use super::{Action, Batch, Plan, Result, Site};
+use crate::cluster::{wait, wait_each};
 use crate::commands::apply::file::quotas::{LIMIT_KEYS, Quotas};
 
 type Existing = BTreeMap<Entity, BTreeMap<String, f64>>;
@@ -16,6 +16,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let listed = wait(quotas::list(site.cluster.brokers(), To::Any))?;
     let existing: Existing = listed.into_iter().map(|quota| (quota.entity, quota.limits)).collect();
 
+    let mut batch = Batch::new();
     for (entity, limits) in wanted {
         let mut differences = Vec::new();
         let mut changes = Vec::new();
@@ -26,12 +27,18 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
                 None => (Action::Create, format!("{}: {limit}", in_file(key))),
             };
             differences.push(action.of("quota", &name(entity), detail));
-            changes.push((key, Some(limit)));
+            changes.push((key.to_owned(), Some(limit)));
         }
-        plan.add(differences, move |site| {
-            wait(quotas::alter(site.cluster.brokers(), entity, &changes)).map_err(limits.place.blame())
-        });
+        batch.push(differences, Change { entity: entity.clone(), limits: changes });
     }
+    plan.add_all(batch, move |site, changes| {
+        let outcomes = wait_each(quotas::alter_all(site.cluster.brokers(), changes));
+        let blamed = changes.iter().zip(outcomes).map(|(change, outcome)| match wanted.get(&change.entity) {
+            Some(limits) => outcome.map_err(limits.place.blame()),
+            None => outcome,
+        });
+        blamed.collect()
+    });
 
     if plan.linked.has_quotas {
         plan.warnings.push("a link copies quotas to this cluster, so none counts as extra".to_owned());
@@ -42,6 +49,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
 }
 
 fn prune(plan: &mut Plan<'_>, wanted: &Quotas, existing: Existing) {
+    let mut batch = Batch::new();
     for (entity, mut extra) in existing {
         let user = quotas::user_of(&entity).map(str::to_owned);
         plan.known_users.extend(user.clone());
@@ -57,11 +65,10 @@ fn prune(plan: &mut Plan<'_>, wanted: &Quotas, existing: Existing) {
         let differences = extra
             .iter()
             .map(|(key, limit)| Action::Delete.of("quota", &name(&entity), format!("{}: {limit}", in_file(key))));
-        plan.prune(differences.collect(), move |site| {
-            let removals: Vec<_> = extra.keys().map(|key| (key.as_str(), None)).collect();
-            wait(quotas::alter(site.cluster.brokers(), &entity, &removals))
-        });
+        let differences = differences.collect();
+        batch.push(differences, Change { entity, limits: extra.into_keys().map(|key| (key, None)).collect() });
     }
+    plan.prune_all(batch, |site, removals| wait_each(quotas::alter_all(site.cluster.brokers(), removals)));
 }
 
 pub(super) fn in_file(kafka_key: &str) -> &str {

@@ -1,10 +1,10 @@
 //! The settings of a topic or a group.
 
 use super::topic_requests::Mode;
-use super::{Action, Plan, Pruning, Result, Site};
+use super::{Action, Difference, Plan, Pruning, Result, Site};
 use crate::commands::apply::file::Placed;
 use crate::commands::apply::file::settings::Settings;
-use crate::commands::config::{Change, Entry};
+use crate::commands::config::{self, Alteration, Change, Entry};
 
 /// A topic or a group, with the settings that it has itself and those of the file.
 pub(super) struct Owner<'a> {
@@ -14,13 +14,16 @@ pub(super) struct Owner<'a> {
     pub(super) wanted: &'a Settings,
 }
 
-/// Returns the planned changes. A setting that the file lacks needs `--prune`.
-pub(super) fn plan<'a>(
-    plan: &mut Plan<'a>,
-    site: &mut Site,
-    Owner { kind, name, has, wanted }: Owner<'_>,
-    send: impl Fn(&mut Site, &[Change], Mode) -> Result<()> + 'a,
-) -> Result<Vec<Change>> {
+/// The changes of one owner's settings, for one request.
+pub(super) struct Comparison {
+    pub(super) differences: Vec<Difference>,
+    pub(super) changes: Vec<Change>,
+    /// Whether it deletes a setting, and so runs with the deletions.
+    pub(super) is_resetting: bool,
+}
+
+/// A setting that the file lacks needs `--prune`, and is otherwise noted as an extra.
+pub(super) fn compare(plan: &mut Plan<'_>, Owner { kind, name, has, wanted }: Owner<'_>) -> Comparison {
     let shown = |entry: &Entry| entry.value.clone().unwrap_or_default();
 
     let mut differences = Vec::new();
@@ -46,19 +49,22 @@ pub(super) fn plan<'a>(
     } else {
         plan.extra.extend(deleted);
     }
-    if changes.is_empty() {
-        return Ok(changes);
-    }
+    Comparison { differences, changes, is_resetting }
+}
 
-    send(site, &changes, Mode::Validate)?;
-    let planned = changes.clone();
-    let alter = move |site: &mut Site| send(site, &changes, Mode::Execute);
-    if is_resetting {
-        plan.prune(differences, alter);
-    } else {
-        plan.add(differences, alter);
+pub(super) fn alter(site: &mut Site, alterations: &[Alteration], mode: Mode) -> Vec<Result<()>> {
+    let outcomes = config::alter_each(&mut site.cluster, alterations, mode == Mode::Validate);
+    let mut outcomes: Vec<_> = outcomes.into_iter().map(|outcome| mode.excuse(outcome)).collect();
+
+    // Only the first failure is shown.
+    let first = alterations
+        .iter()
+        .zip(&mut outcomes)
+        .find_map(|(alteration, outcome)| Some((alteration, outcome.as_mut().err()?)));
+    if let Some((alteration, failure)) = first {
+        *failure = alteration.explain(&mut site.cluster, failure.clone());
     }
-    Ok(planned)
+    outcomes
 }
 
 /// A broker describes a value in its own spelling. `kind` is Kafka's name of the type.

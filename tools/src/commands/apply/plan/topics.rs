@@ -6,9 +6,9 @@ use thalweg_client::metadata;
 use thalweg_messages::topics::is_mark;
 
 use super::settings::{self, Owner};
-use super::topic_requests::{self as requests, Mode, Named};
-use super::{Action, Plan, Result, Site};
-use crate::commands::config::{Change, Entry};
+use super::topic_requests::{self as requests, Mode, Named, Update, UpdateKind};
+use super::{Action, Batch, Plan, Result, Site};
+use crate::commands::config::Entry;
 use crate::output::count;
 
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<String, metadata::Topic>) -> Result<()> {
@@ -16,7 +16,9 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
     let with_settings = wanted.iter().filter(|(name, topic)| topic.config.is_some() && existing.contains_key(*name));
     let mut settings = site.own_settings(&with_settings.map(|(name, _)| name.clone()).collect::<Vec<_>>())?;
 
-    let mut missing = Vec::new();
+    let mut missing = Batch::new();
+    let mut updates = Batch::new();
+    let mut resets = Batch::new();
     for (name, topic) in wanted {
         let named = Named { name, topic };
         match existing.get(name) {
@@ -25,13 +27,13 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
                 plan.warnings
                     .push(format!("{}: topic `{name}` is left to the link that selects it; {advice}", topic.place));
             }
-            None => missing.push(named),
+            None => missing.push(vec![Action::Create.of("topic", name, summary(named))], named),
             Some(_) if plan.linked.mirrors.contains(name) => {
                 plan.warnings.push(format!("{}: topic `{name}` is a mirror, and is left to its link", topic.place));
             }
             Some(has) => {
-                plan_partitions(plan, site, named, has)?;
-                plan_replicas(plan, site, named, has)?;
+                plan_partitions(&mut updates, named, has)?;
+                plan_replicas(&mut updates, named, has);
                 let mut own = settings.remove(name).unwrap_or_default();
                 if plan.linked.is_reserved(has) {
                     // Its service relies on the others, such as `cleanup.policy`.
@@ -41,18 +43,21 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
                 own.retain(|entry| {
                     is_named(&entry.key) || !is_mark(&entry.key) && !plan.spared.keeps_topic_setting(name, &entry.key)
                 });
-                plan_settings(plan, site, named, &own)?;
+                plan_settings(plan, &mut updates, &mut resets, named, &own);
             }
         }
     }
 
-    for batch in requests::batches(missing) {
-        requests::create(site, &batch, Mode::Validate)?;
-        let differences = batch.iter().map(|named| Action::Create.of("topic", named.name, summary(*named))).collect();
-        plan.add(differences, move |site| requests::create(site, &batch, Mode::Execute));
+    for batch in [&updates, &resets] {
+        requests::update(site, batch.items(), Mode::Validate).into_iter().collect::<Result<()>>()?;
     }
+    requests::create(site, missing.items(), Mode::Validate).into_iter().collect::<Result<()>>()?;
+    plan.add_all(updates, |site, updates| requests::update(site, updates, Mode::Execute));
+    plan.add_all(missing, |site, missing| requests::create(site, missing, Mode::Execute));
+    plan.prune_all(resets, |site, resets| requests::update(site, resets, Mode::Execute));
 
     let mut pruned = Vec::new();
+    let mut deletions = Batch::new();
     for (name, topic) in existing {
         if !wanted.contains_key(name) && !plan.linked.is_reserved(topic) && !plan.file.keep.topics.have(name) {
             if plan.spared.keeps_topic(name) {
@@ -60,10 +65,10 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
             }
             pruned.push(name.as_str());
             let detail = format!("{}, with all records", count(topic.partitions.len() as u64, "partition"));
-            let topic = topic.clone();
-            plan.prune(vec![Action::Delete.of("topic", name, detail)], move |site| requests::delete(site, &topic));
+            deletions.push(vec![Action::Delete.of("topic", name, detail)], topic.clone());
         }
     }
+    plan.prune_all(deletions, requests::delete);
     plan.check_kept(&plan.file.keep.topics, &existing.keys().map(String::as_str).collect::<Vec<_>>(), &pruned)
 }
 
@@ -75,7 +80,7 @@ fn summary(Named { topic, .. }: Named<'_>) -> String {
     parts.join(", ")
 }
 
-fn plan_partitions<'a>(plan: &mut Plan<'a>, site: &mut Site, named: Named<'a>, has: &metadata::Topic) -> Result<()> {
+fn plan_partitions<'a>(updates: &mut Batch<Update<'a>>, named: Named<'a>, has: &metadata::Topic) -> Result<()> {
     let before = i32::try_from(has.partitions.len()).unwrap_or(i32::MAX);
     let Some(after) = named.topic.partitions.filter(|after| *after != before) else { return Ok(()) };
     if after < before {
@@ -83,27 +88,31 @@ fn plan_partitions<'a>(plan: &mut Plan<'a>, site: &mut Site, named: Named<'a>, h
         return Err(named.topic.place.fail(problem).hint(format!("write partitions: {before}")));
     }
 
-    requests::add_partitions(site, named, after, Mode::Validate)?;
     let difference = Action::Alter.of("topic", named.name, format!("partitions: {before} -> {after}"));
-    plan.add(vec![difference], move |site| requests::add_partitions(site, named, after, Mode::Execute));
+    updates.push(vec![difference], Update { named, kind: UpdateKind::Partitions(before..after) });
     Ok(())
 }
 
-fn plan_replicas<'a>(plan: &mut Plan<'a>, site: &mut Site, named: Named<'a>, has: &metadata::Topic) -> Result<()> {
-    let Some(after) = named.topic.replicas.map(i16::unsigned_abs) else { return Ok(()) };
+fn plan_replicas<'a>(updates: &mut Batch<Update<'a>>, named: Named<'a>, has: &metadata::Topic) {
+    let Some(after) = named.topic.replicas.map(i16::unsigned_abs) else { return };
     let mut counts = has.partitions.iter().map(|partition| partition.replicas.len());
-    let Some(before) = counts.find(|before| *before != usize::from(after)) else { return Ok(()) };
+    let Some(before) = counts.find(|before| *before != usize::from(after)) else { return };
 
-    requests::move_replicas(site, named, after, Mode::Validate)?;
     let difference = Action::Alter.of("topic", named.name, format!("replicas: {before} -> {after}, in the background"));
-    plan.add(vec![difference], move |site| requests::move_replicas(site, named, after, Mode::Execute));
-    Ok(())
+    updates.push(vec![difference], Update { named, kind: UpdateKind::Replicas(after) });
 }
 
-fn plan_settings<'a>(plan: &mut Plan<'a>, site: &mut Site, named: Named<'a>, has: &[Entry]) -> Result<()> {
-    let Some(wanted) = &named.topic.config else { return Ok(()) };
-    let send = move |site: &mut Site, changes: &[Change], mode: Mode| requests::alter(site, named, changes, mode);
-    let changes = settings::plan(plan, site, Owner { kind: "topic", name: named.name, has, wanted }, send)?;
-    plan.topic_changes.push((named.name, changes));
-    Ok(())
+fn plan_settings<'a>(
+    plan: &mut Plan<'a>,
+    updates: &mut Batch<Update<'a>>,
+    resets: &mut Batch<Update<'a>>,
+    named: Named<'a>,
+    has: &[Entry],
+) {
+    let Some(wanted) = &named.topic.config else { return };
+    let compared = settings::compare(plan, Owner { kind: "topic", name: named.name, has, wanted });
+    plan.topic_changes.push((named.name, compared.changes.clone()));
+
+    let batch = if compared.is_resetting { resets } else { updates };
+    batch.push(compared.differences, Update { named, kind: UpdateKind::Settings(compared.changes) });
 }
