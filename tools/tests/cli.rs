@@ -18,6 +18,8 @@ mod client;
 mod cluster_and_config;
 #[path = "cli/consume.rs"]
 mod consume;
+#[path = "cli/costs.rs"]
+mod costs;
 #[path = "cli/debug_bundle.rs"]
 mod debug_bundle;
 #[path = "cli/files.rs"]

@@ -4,6 +4,7 @@ mod command;
 mod health;
 mod operator;
 mod registry;
+mod relay;
 mod shared_broker;
 mod users;
 
@@ -14,6 +15,7 @@ pub(crate) use command::{Outcome, finish, start, thalweg, thalweg_with_input};
 pub(crate) use health::await_health;
 pub(crate) use operator::{Operator, utf16};
 pub(crate) use registry::{Site, assert_says, record};
+pub(crate) use relay::{Cost, Relayed};
 pub(crate) use shared_broker::{SharedBroker, broker, unique};
 pub(crate) use users::{add_user, may_write, secured};
 
