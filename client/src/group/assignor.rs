@@ -36,23 +36,31 @@ impl Assignor {
 
     /// The partitions of each member, in the order of `members`. `counts` has each topic's number of partitions.
     pub fn assign(self, members: &[Subscription], counts: &BTreeMap<String, i32>) -> Vec<Partitions> {
+        // A search of all members for each topic would take their product.
+        let mut subscribers = BTreeMap::<&str, Vec<_>>::new();
+        for (index, member) in members.iter().enumerate() {
+            for topic in &member.topics {
+                subscribers.entry(topic).or_default().push((index, member));
+            }
+        }
+
         let mut assigned = vec![Partitions::new(); members.len()];
         let mut dealt = 0;
         for (topic, count) in counts {
-            let mut shares: Vec<Share<'_>> = Vec::new();
-            for (member, assigned) in
-                members.iter().zip(&mut assigned).filter(|(member, _)| member.topics.contains(topic))
-            {
+            let mut shares = Vec::new();
+            for (index, member) in subscribers.remove(topic.as_str()).unwrap_or_default() {
                 let owned = member.owned.get(topic).filter(|_| self == Self::CooperativeSticky);
-                shares.push(Share {
-                    owned: owned.map_or(&[], Vec::as_slice),
-                    assigned: assigned.entry(topic.clone()).or_default(),
-                });
+                shares.push(Share { member: index, owned: owned.map_or(&[], Vec::as_slice), assigned: Vec::new() });
             }
             match self {
                 _ if shares.is_empty() => {}
                 Self::RoundRobin => deal(&mut shares, *count, &mut dealt),
                 Self::Range | Self::CooperativeSticky => fill(&mut shares, *count),
+            }
+            for share in shares {
+                if let Some(partitions) = assigned.get_mut(share.member) {
+                    partitions.insert(topic.clone(), share.assigned);
+                }
             }
         }
         assigned
@@ -61,8 +69,10 @@ impl Assignor {
 
 /// One member's partitions of one topic.
 struct Share<'a> {
+    /// The member's index.
+    member: usize,
     owned: &'a [i32],
-    assigned: &'a mut Vec<i32>,
+    assigned: Vec<i32>,
 }
 
 fn deal(shares: &mut [Share<'_>], count: i32, dealt: &mut usize) {

@@ -3,6 +3,8 @@
 //! The bytes come from other members, unchecked by the broker. They are decoded here because the message crate allocates
 //! any array length that it reads.
 
+use std::cell::Cell;
+
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::Encodable;
 use thalweg_protocol::messages::consumer_protocol_assignment::TopicPartition;
@@ -13,6 +15,26 @@ use crate::{Error, Result, topic_name};
 
 /// The first version with owned partitions. Later versions only append fields.
 const VERSION: i16 = 1;
+
+/// The topic names that a member decodes in one response. A name takes 2 bytes on the wire, and about 100 in memory.
+pub(super) const NAMES_MAX: usize = 200_000;
+
+/// Counts the names in one response. Beyond [`NAMES_MAX`], decoding fails as for damaged bytes.
+#[derive(Default)]
+pub(super) struct Names {
+    count: Cell<usize>,
+}
+
+impl Names {
+    pub(super) fn are_too_many(&self) -> bool {
+        self.count.get() > NAMES_MAX
+    }
+
+    fn decode(&self, bytes: &mut &[u8]) -> Option<String> {
+        self.count.update(|count| count + 1);
+        if self.are_too_many() { None } else { string(bytes) }
+    }
+}
 
 pub(super) fn encode_subscription(topics: &[TopicName], user_data: Option<Bytes>) -> Result<Bytes> {
     let topics = topics.iter().map(|topic| topic.0.clone()).collect();
@@ -26,20 +48,20 @@ pub(super) fn encode_assignment(partitions: Partitions) -> Result<Bytes> {
     encode(&ConsumerProtocolAssignment::default().with_assigned_partitions(topics.collect()))
 }
 
-pub(super) fn decode_subscription(mut bytes: &[u8]) -> Option<Subscription> {
+pub(super) fn decode_subscription(mut bytes: &[u8], names: &Names) -> Option<Subscription> {
     let version = bytes.try_get_i16().ok()?;
-    let topics = array(&mut bytes, string)?;
+    let topics = array(&mut bytes, |bytes| names.decode(bytes))?;
     if version < VERSION {
         return Some(Subscription { topics, owned: Partitions::new() });
     }
     let user_data_bytes = usize::try_from(bytes.try_get_i32().ok()?).unwrap_or(0);
-    Some(Subscription { topics, owned: partitions(bytes.get(user_data_bytes..)?)? })
+    Some(Subscription { topics, owned: partitions(bytes.get(user_data_bytes..)?, names)? })
 }
 
 /// `None` if the subscription has none, or is damaged.
 pub(super) fn decode_user_data(bytes: &[u8]) -> Option<&[u8]> {
     let mut rest = bytes.get(size_of::<i16>()..)?;
-    let _topics: Vec<String> = array(&mut rest, string)?;
+    let () = array(&mut rest, |bytes| string_bytes(bytes).map(drop))?;
     let length = usize::try_from(rest.try_get_i32().ok()?).ok()?;
     rest.get(..length)
 }
@@ -49,9 +71,14 @@ pub fn decode_subscribed_topics(bytes: &[u8]) -> Option<Vec<String>> {
     array(&mut bytes.get(size_of::<i16>()..)?, string)
 }
 
-/// `None` if the bytes are damaged. A member that the leader has left out receives no bytes.
+/// `None` if the bytes are damaged, or name more than 200 000 topics. A member that the leader has left out
+/// receives no bytes.
 pub fn decode_assignment(bytes: &[u8]) -> Option<Partitions> {
-    if bytes.is_empty() { Some(Partitions::new()) } else { partitions(bytes.get(size_of::<i16>()..)?) }
+    decode_assignment_within(bytes, &Names::default())
+}
+
+pub(super) fn decode_assignment_within(bytes: &[u8], names: &Names) -> Option<Partitions> {
+    if bytes.is_empty() { Some(Partitions::new()) } else { partitions(bytes.get(size_of::<i16>()..)?, names) }
 }
 
 fn encode(message: &impl Encodable) -> Result<Bytes> {
@@ -62,8 +89,8 @@ fn encode(message: &impl Encodable) -> Result<Bytes> {
     Ok(bytes.freeze())
 }
 
-fn partitions(mut bytes: &[u8]) -> Option<Partitions> {
-    array(&mut bytes, |bytes| Some((string(bytes)?, array(bytes, |bytes| bytes.try_get_i32().ok())?)))
+fn partitions(mut bytes: &[u8], names: &Names) -> Option<Partitions> {
+    array(&mut bytes, |bytes| Some((names.decode(bytes)?, array(bytes, |bytes| bytes.try_get_i32().ok())?)))
 }
 
 fn array<T, C: FromIterator<T>>(bytes: &mut &[u8], element: impl Fn(&mut &[u8]) -> Option<T>) -> Option<C> {
@@ -71,8 +98,12 @@ fn array<T, C: FromIterator<T>>(bytes: &mut &[u8], element: impl Fn(&mut &[u8]) 
 }
 
 fn string(bytes: &mut &[u8]) -> Option<String> {
+    String::from_utf8(string_bytes(bytes)?.to_vec()).ok()
+}
+
+fn string_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
-    String::from_utf8(bytes.split_off(..length)?.to_vec()).ok()
+    bytes.split_off(..length)
 }
 
 #[cfg(test)]
@@ -82,6 +113,6 @@ mod tests {
     #[test]
     fn an_array_that_is_longer_than_its_bytes_is_rejected() {
         let bytes = b"\x00\x01\x7f\xff\xff\xff\x00\x01t";
-        assert!(decode_subscription(bytes).is_none() && decode_assignment(bytes).is_none());
+        assert!(decode_subscription(bytes, &Names::default()).is_none() && decode_assignment(bytes).is_none());
     }
 }

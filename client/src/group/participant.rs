@@ -62,13 +62,22 @@ impl Participant {
             joined = self.call(&request.with_member_id(self.member.clone())).await?;
         }
         if joined.error_code == ErrorCode::UnknownMemberId.code() {
-            self.member = StrBytes::default();
-            self.generation = NO_GENERATION;
+            self.forget_membership();
         }
         self.check(joined.error_code)?;
-        self.member = joined.member_id.clone();
+        // A slice would keep the whole response, with all members' subscriptions.
+        self.member = text(&joined.member_id);
 
-        let roster = Roster::of(&joined)?;
+        let roster = match Roster::of(&joined) {
+            Ok(roster) => roster,
+            Err(error) => {
+                // The group would wait for this leader's assignment, and choose the same leader again.
+                drop(joined);
+                drop(self.clone().leave().await);
+                self.forget_membership();
+                return Err(error);
+            }
+        };
         let counts = round::partition_counts(self.client.metadata(Some(&roster.topics())).await?);
         let request = round::sync_request(joined, roster.assign(&counts)?).with_group_id(self.group.clone());
         let synced = self.call(&request).await?;
@@ -80,6 +89,11 @@ impl Participant {
             is_seamless: (before..=before + 1).contains(&self.generation),
             counts,
         })
+    }
+
+    fn forget_membership(&mut self) {
+        self.member = StrBytes::default();
+        self.generation = NO_GENERATION;
     }
 
     /// The user data that the members have joined with. A group that cannot be described has none.
@@ -96,8 +110,9 @@ impl Participant {
             if group.group_state.ends_with("Rebalance") {
                 self.check(ErrorCode::RebalanceInProgress.code())?;
             }
-            let found = group.members.iter().filter_map(|member| embedded::decode_user_data(&member.member_metadata));
-            all.extend(found.map(Bytes::copy_from_slice));
+            for subscription in group.members.iter().map(|member| &member.member_metadata) {
+                all.extend(embedded::decode_user_data(subscription).map(|found| subscription.slice_ref(found)));
+            }
         }
         Ok(all)
     }

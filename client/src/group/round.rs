@@ -4,16 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use thalweg_protocol::messages::join_group_response::JoinGroupResponseMember;
 use thalweg_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use thalweg_protocol::messages::{
     JoinGroupRequest, JoinGroupResponse, MetadataResponse, SyncGroupRequest, SyncGroupResponse, TopicName,
 };
 use thalweg_protocol::{Request as _, StrBytes};
 
+use super::embedded::{NAMES_MAX, Names};
 use super::{Assignor, Partitions, Subscription, embedded};
 use crate::{Error, Result, text};
 
 const PROTOCOL_TYPE: &str = "consumer";
+/// The subscriptions of all members that a leader decodes.
+const SUBSCRIPTIONS_BYTES_MAX: usize = 16 << 20;
 
 /// Without the group, the member and its timeouts.
 pub(super) fn join_request(
@@ -46,8 +50,12 @@ pub(super) fn sync_request(
 }
 
 pub(super) fn assigned(synced: &SyncGroupResponse) -> Result<Partitions> {
-    embedded::decode_assignment(&synced.assignment)
-        .ok_or_else(|| Error::decode(SyncGroupRequest::KEY, "the assignment is damaged"))
+    let names = Names::default();
+    let partitions = embedded::decode_assignment_within(&synced.assignment, &names);
+    if names.are_too_many() {
+        return Err(Error::decode(SyncGroupRequest::KEY, format!("the assignment has more than {NAMES_MAX} topics")));
+    }
+    partitions.ok_or_else(|| Error::decode(SyncGroupRequest::KEY, "the assignment is damaged"))
 }
 
 pub(super) fn partition_counts(response: MetadataResponse) -> BTreeMap<String, i32> {
@@ -70,11 +78,7 @@ impl Roster {
         Ok(Self {
             assignor: assignor.ok_or_else(|| Error::decode(JoinGroupRequest::KEY, "the assignor is unknown"))?,
             ids: members.iter().map(|member| member.member_id.clone()).collect(),
-            // A member with a damaged subscription gets no partitions.
-            subscriptions: members
-                .iter()
-                .map(|member| embedded::decode_subscription(&member.metadata).unwrap_or_default())
-                .collect(),
+            subscriptions: subscriptions_of(&members)?,
         })
     }
 
@@ -91,5 +95,56 @@ impl Roster {
                 .with_assignment(embedded::encode_assignment(partitions)?))
         });
         each.collect()
+    }
+}
+
+/// A member with a damaged subscription gets no partitions.
+fn subscriptions_of(members: &[&JoinGroupResponseMember]) -> Result<Vec<Subscription>> {
+    let size_bytes: usize = members.iter().map(|member| member.metadata.len()).sum();
+    if size_bytes > SUBSCRIPTIONS_BYTES_MAX {
+        return Err(too_large_to_lead());
+    }
+
+    let names = Names::default();
+    let decoded = members.iter().map(|member| embedded::decode_subscription(&member.metadata, &names));
+    let subscriptions = decoded.map(Option::unwrap_or_default).collect();
+    if names.are_too_many() { Err(too_large_to_lead()) } else { Ok(subscriptions) }
+}
+
+fn too_large_to_lead() -> Error {
+    let problem = format!(
+        "the members' subscriptions together exceed {NAMES_MAX} topic names or {} MiB, so this client cannot lead the group",
+        SUBSCRIPTIONS_BYTES_MAX >> 20
+    );
+    Error::decode(JoinGroupRequest::KEY, problem)
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use super::*;
+    use crate::topic_name;
+
+    fn roster_of_two(topics_each: usize, user_data_bytes: usize) -> Result<Roster> {
+        let topics = vec![topic_name("t"); topics_each];
+        let subscription = embedded::encode_subscription(&topics, Some(vec![0; user_data_bytes].into())).unwrap();
+        let members = vec![JoinGroupResponseMember::default().with_metadata(subscription); 2];
+        Roster::of(&JoinGroupResponse::default().with_protocol_name(Some(text("range"))).with_members(members))
+    }
+
+    #[test]
+    fn a_leader_limits_the_subscriptions_of_all_members_together() {
+        assert_eq!(roster_of_two(NAMES_MAX / 2, 0).unwrap().topics(), ["t"]);
+        for refused in [roster_of_two(NAMES_MAX / 2 + 1, 0), roster_of_two(1, SUBSCRIPTIONS_BYTES_MAX / 2)] {
+            assert!(refused.is_err_and(|error| error.to_string().contains("cannot lead the group")));
+        }
+    }
+
+    #[test]
+    fn a_member_limits_the_topics_of_its_assignment() {
+        let partitions = (0..=NAMES_MAX).map(|number| (number.to_string(), Vec::new())).collect();
+        let synced = SyncGroupResponse::default().with_assignment(embedded::encode_assignment(partitions).unwrap());
+        assert!(assigned(&synced).is_err_and(|error| error.to_string().contains("more than 200000 topics")));
     }
 }
