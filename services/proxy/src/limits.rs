@@ -10,7 +10,7 @@ pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
 pub(crate) const BODY_VALUES_MAX: usize = 100_000;
 /// The records of a request, and the headers of a record.
 pub(crate) const LIST_ITEMS_MAX: usize = 50_000;
-/// A response with metadata.
+/// A response with metadata or with a group's offsets.
 pub(crate) const LISTING_BYTES_MAX: usize = 32 << 20;
 pub(crate) const NAME_BYTES_MAX: usize = 512;
 
@@ -28,6 +28,8 @@ pub(crate) const PAGE_RECORDS_MAX: usize = 5000;
 pub(crate) const POLL_TIME_MAX: Duration = Duration::from_secs(60);
 /// The partitions or the topics of one instance.
 pub(crate) const INSTANCE_PARTITIONS_MAX: usize = 10_000;
+/// The offsets in one request to a coordinator. Each can have kilobytes of metadata, for which no budget pays.
+pub(crate) const OFFSETS_AT_ONCE: usize = 500;
 /// An event's id has an offset for each.
 pub(crate) const STREAM_PARTITIONS_MAX: usize = 1000;
 

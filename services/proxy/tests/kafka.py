@@ -66,6 +66,21 @@ class Kafka:
         assert magic == 2
         return producer_id
 
+    def join(self, group, topics):
+        """Waits for one rebalance as a member whose session then ends. librdkafka would remove repeated topics."""
+
+        def text(value):
+            return struct.pack(">h", len(value)) + value.encode()
+
+        subscription = struct.pack(">hi", 0, len(topics)) + b"".join(map(text, topics)) + struct.pack(">i", -1)
+        header = struct.pack(">hhih", 11, 0, 0, 0)
+        member = text(group) + struct.pack(">i", 6000) + text("") + text("consumer")
+        protocols = struct.pack(">i", 1) + text("range") + struct.pack(">i", len(subscription)) + subscription
+        request = header + member + protocols
+        with socket.create_connection(tuple(self.bootstrap.split(":")), PATIENCE_SECONDS) as connection:
+            connection.sendall(struct.pack(">i", len(request)) + request)
+            assert struct.unpack(">8xh", connection.makefile("rb").read(10)) == (0,)
+
     def commit(self, group, topic, offset):
         """For the first partition."""
         with self.consumer(group) as consumer:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from api import LATEST, MANUAL_COMMITS, Instance, ok, place, unique
+from api import LATEST, MANUAL_COMMITS, Instance, ok, place, refusal, unique
 from nodes import single
 from waiting import eventually
 
@@ -59,15 +59,53 @@ def test_a_later_topic_comes_whole_to_a_member_that_subscribes_after_it(api, nod
             assert second.values(1) == second.partitions()
 
 
+@pytest.mark.parametrize("reset", ["latest", "earliest"])
 @pytest.mark.parametrize("route", ["subscription", "assignments"])
-def test_a_later_topic_comes_whole_to_the_instances_successor(api, route):
+def test_a_later_topic_comes_whole_to_the_instances_successor(api, route, reset):
     later = unique()
     body = {"topics": [later]} if route == "subscription" else {"partitions": place(later)}
-    with api.instance(settings=LATEST) as instance:
+    with api.instance(settings={"auto.offset.reset": reset}) as instance:
         begin(instance, route, **body)
         api.fill(later, ["first"])
     with api.instance(later, LATEST, instance.group) as successor:
         assert successor.values(1) == ["first"]
+
+
+@pytest.mark.parametrize("reset", ["latest", "earliest"])
+def test_a_later_topics_beginning_replaces_no_commit(api, kafka, reset):
+    later = unique()
+    with api.instance(settings={"auto.offset.reset": reset}) as abandoned:
+        begin(abandoned, "assignments", partitions=place(later))
+        api.fill(later, [0, 1, 2])
+        kafka.commit(abandoned.group, later, 3)
+    assert kafka.committed(abandoned.group, later) == 3
+
+
+@pytest.mark.parametrize("reset", ["latest", "none"])
+def test_the_end_of_a_missing_partition_is_its_beginning(api, reset):
+    later = unique()
+    with api.instance(settings={"auto.offset.reset": reset}) as instance:
+        instance.tell("assignments", partitions=place(later))
+        begin(instance, "positions/end", partitions=place(later))
+        api.fill(later, ["first"])
+        assert instance.values(1) == ["first"]
+
+
+@pytest.mark.parametrize("route", ["subscription", "assignments"])
+def test_with_none_a_topic_that_is_created_again_needs_a_position(api, kafka, topic, route):
+    group = unique()
+    api.fill(topic, ["old"])
+    kafka.commit(group, topic, 0)
+    body = {"topics": [topic]} if route == "subscription" else {"partitions": place(topic)}
+    with api.instance(settings={"auto.offset.reset": "none"}, group=group) as instance:
+        instance.tell(route, **body)
+        assert instance.values(1) == ["old"]
+        ok(api.delete(f"{api.v3}/topics/{topic}"), 204)
+        api.fill(api.new_topic(name=topic), ["first"])
+
+        assert refusal(instance.poll()) == 40903
+        instance.tell("positions/beginning", partitions=place(topic))
+        assert instance.values(1) == ["first"]
 
 
 def test_a_later_topic_comes_whole_to_the_successor_of_a_crashed_instance():

@@ -156,6 +156,16 @@ def test_a_page_goes_on_with_a_batch_for_an_idle_worker(node, api):
         assert [record["value"] for record in ok(instance.poll())] == [0, text]
 
 
+def test_an_instance_does_not_lead_a_group_with_too_many_subscribed_topics(node, api, topic):
+    with api.instance(topic) as instance:
+        assert ok(instance.poll(timeout=1)) == []
+        node.kafka.join(instance.group, ["t"] * 200_000)
+        eventually(lambda: "exceed 200000 topic names" in instance.poll(timeout=1).text)
+
+        api.fill(topic, [1])
+        assert eventually(lambda: (page := instance.poll()).ok and page.json())[0]["value"] == 1
+
+
 def test_a_full_budget_does_not_look_like_the_end_of_a_topic():
     with single("127.0.2.2", {"thalweg.proxy.memory.bytes": 128 * MIB}) as node:
         topic = node.api.new_topic()

@@ -37,6 +37,12 @@ pub struct Transfer {
     held: Option<OwnedSemaphorePermit>,
 }
 
+/// The memory of a response that is being built. No client decides how long that takes, so none is evicted for it.
+pub struct Reservation {
+    memory: Arc<BodyMemory>,
+    held: Option<OwnedSemaphorePermit>,
+}
+
 /// A response's body, which counts against the budget until it is sent.
 struct Counted {
     body: Bytes,
@@ -64,18 +70,21 @@ impl BodyMemory {
         Transfer { memory: Arc::clone(self), connection: Arc::clone(connection), id, held: None }
     }
 
+    pub fn reservation(self: &Arc<Self>) -> Reservation {
+        Reservation { memory: Arc::clone(self), held: None }
+    }
+
     /// Counts a large response's body until it is sent. `None` if there is no room. A body above the whole budget takes
     /// all of it.
     pub async fn hold_response(self: &Arc<Self>, body: Bytes, connection: &Arc<Occupant>) -> Option<Bytes> {
         if body.len() <= SMALL_BODY_BYTES {
             return Some(body);
         }
-        let mut transfer = self.transfer(connection);
-        let has_room = transfer.grow(body.len().min(self.total_bytes)).await;
-        has_room.then(|| Bytes::from_owner(Counted { body, _memory: transfer }))
+        self.reservation().hold(body, connection).await
     }
 
-    async fn take(&self, bytes: u32, taker: u64) -> Option<OwnedSemaphorePermit> {
+    async fn take(&self, bytes: usize, taker: Option<u64>) -> Option<OwnedSemaphorePermit> {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         if let Ok(permit) = Arc::clone(&self.free).try_acquire_many_owned(bytes) {
             return Some(permit);
         }
@@ -88,20 +97,60 @@ impl BodyMemory {
     }
 
     /// Chooses the youngest, so that the oldest can finish.
-    fn remove_slow_holder(&self, taker: u64) -> Option<Holder> {
+    fn remove_slow_holder(&self, taker: Option<u64>) -> Option<Holder> {
         let mut holders = lock(&self.holders);
         let (&id, _) =
-            holders.iter().rfind(|(id, holder)| **id != taker && holder.began.elapsed() > SLOW_CLIENT_GRACE)?;
+            holders.iter().rfind(|(id, holder)| Some(**id) != taker && holder.began.elapsed() > SLOW_CLIENT_GRACE)?;
         holders.remove(&id)
+    }
+}
+
+impl Reservation {
+    /// Returns false if the budget is full of bodies that are not slow. A size above the whole budget takes all of it,
+    /// so that no response is refused for ever.
+    #[must_use]
+    pub async fn grow_to(&mut self, bytes: usize) -> bool {
+        let held_bytes = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let missing_bytes = bytes.min(self.memory.total_bytes).saturating_sub(held_bytes);
+        if missing_bytes == 0 {
+            return true;
+        }
+
+        let Some(more) = self.memory.take(missing_bytes, None).await else { return false };
+        match &mut self.held {
+            Some(held) => held.merge(more),
+            None => self.held = Some(more),
+        }
+        true
+    }
+
+    /// Counts the finished body until it is dropped, and frees the rest. `None` if the body is larger than the
+    /// reservation, and there is no room for the difference.
+    #[must_use]
+    pub async fn hold(mut self, body: Bytes, connection: &Arc<Occupant>) -> Option<Bytes> {
+        if !self.grow_to(body.len()).await {
+            return None;
+        }
+
+        let mut transfer = self.memory.transfer(connection);
+        if let Some(mut held) = self.held {
+            drop(held.split(held.num_permits().saturating_sub(body.len())));
+            transfer.add(held);
+        }
+        Some(Bytes::from_owner(Counted { body, _memory: transfer }))
     }
 }
 
 impl Transfer {
     /// Returns false if the budget is full of bodies that are not slow.
+    #[must_use]
     pub async fn grow(&mut self, bytes: usize) -> bool {
-        let Some(more) = self.memory.take(u32::try_from(bytes).unwrap_or(u32::MAX), self.id).await else {
-            return false;
-        };
+        let Some(more) = self.memory.take(bytes, Some(self.id)).await else { return false };
+        self.add(more);
+        true
+    }
+
+    fn add(&mut self, more: OwnedSemaphorePermit) {
         if let Some(held) = &mut self.held {
             held.merge(more);
         } else {
@@ -109,12 +158,6 @@ impl Transfer {
             let holder = Holder { began: Instant::now(), connection: Arc::clone(&self.connection) };
             lock(&self.memory.holders).insert(self.id, holder);
         }
-        true
-    }
-
-    /// Counts a response's body until it is dropped. `None` if there is no room.
-    pub async fn hold(mut self, body: Bytes) -> Option<Bytes> {
-        self.grow(body.len()).await.then(|| Bytes::from_owner(Counted { body, _memory: self }))
     }
 
     /// The memory of a body that has arrived. Its client no longer decides how long it is held.

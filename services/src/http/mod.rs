@@ -30,7 +30,7 @@ use thalweg_model::security::LoadBalancers;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-pub use self::body_memory::{BodyMemory, Transfer};
+pub use self::body_memory::{BodyMemory, Reservation, Transfer};
 pub use self::brake::Brake;
 use self::departure::{Departed, WatchedStream};
 use self::hosts::HostCheck;

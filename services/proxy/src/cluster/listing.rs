@@ -57,7 +57,7 @@ impl<'a> Listing<'a> {
     }
 
     pub(super) fn list(call: &'a Call, kind: &'static str) -> Self {
-        Self { call, kind, is_single: false, items: Vec::new(), room: Reservation::default() }
+        Self { call, kind, is_single: false, items: Vec::new(), room: Reservation::new(&call.proxy.responses) }
     }
 
     pub(super) fn single(call: &'a Call, kind: &'static str, address: &Address, fields: Value) -> Result<Reply> {
@@ -86,7 +86,7 @@ impl<'a> Listing<'a> {
 
     /// A list that grows over several requests to the cluster pays after each, since other lists grow meanwhile.
     pub(super) async fn pay(&mut self) -> Result<()> {
-        self.room.grow_to(self.items.len(), self.call.wire()).await
+        self.room.grow_to(self.items.len()).await
     }
 
     pub(super) fn finish(mut self) -> Result<Reply> {
@@ -98,6 +98,6 @@ impl<'a> Listing<'a> {
         self.items.splice(..0, opening.into_bytes());
         self.items.extend_from_slice(b"]}");
         self.items.shrink_to_fit();
-        Ok(Reply::bytes(self.items))
+        Ok(Reply::bytes(self.items).paid_from(self.room))
     }
 }

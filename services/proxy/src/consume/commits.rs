@@ -15,6 +15,7 @@ use thalweg_messages::relay::NO_OFFSET;
 use super::instance::{Instance, Standing, State};
 use super::{Place, Positions, by_topic};
 use crate::error::{Code, Error, Result};
+use crate::limits::OFFSETS_AT_ONCE;
 
 /// Offsets that no member subscribes to expire after `offsets.retention.minutes`, which is at least 1.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
@@ -73,9 +74,9 @@ impl Instance {
         if self.may_commit_itself(state) { state.commit_starts().await } else { Ok(()) }
     }
 
-    /// Another instance may get a new partition, and not know that it is new.
+    /// Another instance may get a new partition, and not know that it is new. Its `auto.offset.reset` may differ.
     pub(super) async fn commit_beginnings(&self, state: &mut State, new: &[Place]) -> Result<()> {
-        if !self.may_commit_itself(state) || !state.reader.resets_to_end() {
+        if !self.may_commit_itself(state) || !state.reader.resets() {
             return Ok(());
         }
         let lacking = new.iter().filter(|place| !state.commits.known.contains_key(place));
@@ -254,11 +255,15 @@ impl State {
         }
         self.commits.renewed = Instant::now();
         let participant = self.participant()?;
-        let stored = participant.committed(&by_topic(self.commits.known.keys())).await?;
-        participant.renew(&stored).await?;
+        let places: Vec<_> = self.commits.known.keys().cloned().collect();
+        let mut stored = Positions::new();
+        for some in places.chunks(OFFSETS_AT_ONCE) {
+            let commits = participant.committed(&by_topic(some)).await?;
+            participant.renew(&commits).await?;
+            stored.extend(positions_of(&commits));
+        }
 
         // The next automatic commit replaces those that have expired.
-        let stored = positions_of(&stored);
         self.commits.known.retain(|place, _| stored.contains_key(place));
         Ok(())
     }
@@ -269,7 +274,11 @@ impl State {
 }
 
 pub(super) async fn committed_positions(participant: &Participant, places: &[Place]) -> Result<Positions> {
-    Ok(positions_of(&participant.committed(&by_topic(places)).await?))
+    let mut positions = Positions::new();
+    for some in places.chunks(OFFSETS_AT_ONCE) {
+        positions.extend(positions_of(&participant.committed(&by_topic(some)).await?));
+    }
+    Ok(positions)
 }
 
 fn place_of(commit: &Commit) -> Place {

@@ -23,7 +23,7 @@ use super::unpack::Room;
 use super::{Place, Positions, render, routing};
 use crate::error::{Code, Error, Result, retrying};
 use crate::formats::{Format, json, parse_time};
-use crate::http::{Call, Outlet, Reply};
+use crate::http::{Call, Outlet, Reply, Reservation};
 use crate::limits::{
     PAGE_BYTES_MAX, PAGE_RECORDS_MAX, RETRY_PAUSE, RETRYING_TIME_MAX, STREAM_PARTITIONS_MAX, UNKNOWN_TOPIC_PATIENCE,
 };
@@ -109,9 +109,19 @@ fn accepts_gzip(call: &Call) -> bool {
 
 impl Sender {
     async fn send(&mut self, write: impl FnOnce(&mut EventWriter)) -> Result<()> {
+        self.send_paid(None, write).await
+    }
+
+    async fn send_paid(&mut self, room: Option<Reservation>, write: impl FnOnce(&mut EventWriter)) -> Result<()> {
         let mut writer = self.writer.clone();
         write(&mut writer);
-        self.outlet.send(writer.take()).await?;
+        let part = writer.take();
+        if part.len() > PAGE_BYTES_MAX {
+            // It may hold the whole budget. The next part would then be refused, or evict its own connection.
+            self.outlet.send_and_wait(part, room).await?;
+        } else {
+            self.outlet.send(part, room).await?;
+        }
         self.writer = writer;
         Ok(())
     }
@@ -263,6 +273,7 @@ impl Stream {
             return outage.map_or(Ok(0), Err);
         }
 
+        let room = render::reserve(&self.call, &page).await?;
         let lines = render::lines(&self.call, self.format, &page).await?;
         self.call.check_login().await?;
 
@@ -275,7 +286,7 @@ impl Stream {
                 writer.event(None, self.id.text(form), &line);
             }
         };
-        sender.send(write).await?;
+        sender.send_paid(Some(room), write).await?;
         self.call.proxy.figures.delivered_records.add(count as u64);
         Ok(count)
     }

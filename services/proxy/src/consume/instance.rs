@@ -9,7 +9,7 @@ use bytes::Bytes;
 use thalweg_client::consumer::Start;
 use thalweg_client::group::Participant;
 use thalweg_messages::relay::{Birth, OfferId};
-use tokio::sync::{Mutex, MutexGuard, Notify};
+use tokio::sync::{Mutex, MutexGuard, Notify, oneshot};
 
 use super::access::Access;
 use super::commits::{Commits, Cover, committed_positions};
@@ -21,6 +21,7 @@ use super::{Place, Positions, by_topic, is_being_restored};
 use crate::budget::Held;
 use crate::error::{Code, Error, Result};
 use crate::formats::Format;
+use crate::http::Offered;
 
 pub(super) struct Settings {
     pub(super) birth: Birth,
@@ -71,6 +72,7 @@ struct Offer {
     /// Its page's number, so a late acceptance for an earlier instance matches no offer.
     id: OfferId,
     ends: Positions,
+    _ending: oneshot::Sender<()>,
 }
 
 struct PageBody {
@@ -302,11 +304,12 @@ impl State {
         self.pages.confirm(received)
     }
 
-    pub(super) fn offer(&mut self, records: Vec<Found>) -> OfferId {
+    pub(super) fn offer(&mut self, records: Vec<Found>) -> Offered {
         let id = OfferId(self.pages.issue_number());
         let ends = records.into_iter().map(|found| (found.place, found.next)).collect();
-        self.offer = Some(Offer { id, ends });
-        id
+        let (ending, has_ended) = oneshot::channel();
+        self.offer = Some(Offer { id, ends, _ending: ending });
+        Offered { id, has_ended }
     }
 
     /// Moves past an offer's records. False if a poll, a seek or a rebalance has come between.

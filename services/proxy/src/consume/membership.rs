@@ -16,6 +16,7 @@ use tokio::time::sleep;
 use super::access::Access;
 use super::commits::committed_positions;
 use super::instance::{Instance, Standing};
+use super::reader::check_partition_count;
 use super::{Place, is_being_restored};
 use crate::budget::Held;
 use crate::error::{Code, Error, Result, retrying};
@@ -175,6 +176,7 @@ impl Member {
 
     async fn take_over(&self, joined: &Joined, topics: &[String]) -> Result<()> {
         let is_seamless = self.has_taken_over.take() && joined.is_seamless;
+        check_partition_count(joined.partitions.values().map(Vec::len).sum())?;
         let places =
             joined.partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| Place::new(topic, *index)));
         let places: Vec<_> = places.collect();

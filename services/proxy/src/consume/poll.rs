@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use hyper::header::ACCEPT;
-use thalweg_messages::relay::OfferId;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_service::http::media_types;
 use tokio::time::timeout;
@@ -132,24 +131,41 @@ async fn look(state: &mut State, room: Room) -> Result<Vec<Found>> {
     state.reader.peek(room).await
 }
 
+/// The whole body is paid for before a position moves, so a refusal loses no record.
 async fn deliver(call: &Call, state: &mut State, format: Format, mut page: Vec<Found>) -> Result<Reply> {
+    let mut room = render::reserve(call, &page).await?;
     let lines = render::lines(call, format, &page).await?;
+    page.truncate(lines.len());
+    let body = array_of(lines);
+    room.grow_to(body.len()).await?;
+
     // A relayed poll has no credentials. The relaying node checks them.
     if call.wire.is_some() {
         call.check_login().await?;
     }
 
-    page.truncate(lines.len());
-    call.proxy.figures.delivered_records.add(lines.len() as u64);
-    let body = [b"[".as_slice(), &lines.join(&b','), b"]"].concat();
+    call.proxy.figures.delivered_records.add(page.len() as u64);
     let body = state.page_body(body);
-
-    let id @ OfferId(number) = state.offer(page);
-    let mut reply = Reply { page: Some(number), ..Reply::bytes(body).media_type(format.media_type()) };
+    let offered = state.offer(page);
+    let mut reply = Reply { page: Some(offered.id.0), ..Reply::bytes(body).media_type(format.media_type()) };
     match call.wire {
-        Some(_) => assert!(state.accept(id), "nothing has come between"),
-        // The relaying node accepts it, unless it or its client has gone.
-        None => reply.offer = Some(id),
+        Some(_) => assert!(state.accept(offered.id), "nothing has come between"),
+        // The relaying node accepts it, unless it has no room, or it or its client has gone.
+        None => reply.offer = Some(offered),
     }
-    Ok(reply)
+    Ok(reply.paid_from(room))
+}
+
+fn array_of(lines: Vec<Vec<u8>>) -> Vec<u8> {
+    let text_bytes: usize = lines.iter().map(Vec::len).sum();
+    let mut array = Vec::with_capacity(text_bytes + lines.len() + "[]".len());
+    array.push(b'[');
+    for (index, line) in lines.into_iter().enumerate() {
+        if index > 0 {
+            array.push(b',');
+        }
+        array.extend_from_slice(&line);
+    }
+    array.push(b']');
+    array
 }

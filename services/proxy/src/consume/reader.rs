@@ -96,6 +96,11 @@ impl Reader {
         self.routing.config.limits.read_committed
     }
 
+    /// False with `auto.offset.reset=none`.
+    pub(super) const fn resets(&self) -> bool {
+        self.routing.config.reset.is_some()
+    }
+
     pub(super) fn resets_to_end(&self) -> bool {
         self.routing.config.reset == Some(Start::End)
     }
@@ -121,11 +126,7 @@ impl Reader {
 
     /// Replaces the partitions. One that stays keeps its position, unless `starts` has another.
     pub(super) fn assign(&mut self, places: Vec<Place>, starts: &Positions) -> Result<()> {
-        if places.len() > INSTANCE_PARTITIONS_MAX {
-            return Err(
-                Code::TooLarge.because(format_args!("A consumer reads at most {INSTANCE_PARTITIONS_MAX} partitions."))
-            );
-        }
+        check_partition_count(places.len())?;
         self.memory =
             (!places.is_empty()).then(|| self.means.memory.take(places.len() * PARTITION_MEMORY_BYTES)).transpose()?;
 
@@ -439,6 +440,15 @@ impl Reader {
         }
         Ok(position.offset)
     }
+}
+
+pub(super) fn check_partition_count(count: usize) -> Result<()> {
+    if count > INSTANCE_PARTITIONS_MAX {
+        return Err(
+            Code::TooLarge.because(format_args!("A consumer reads at most {INSTANCE_PARTITIONS_MAX} partitions."))
+        );
+    }
+    Ok(())
 }
 
 /// A page may end at any of its records, which are in the order of their batches.

@@ -15,6 +15,7 @@ use thalweg_client::driver::{Client, Connection};
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::relay::{Birth, Errand, HttpRequest, HttpResponse, InstanceName, Relay, Relayed};
 use thalweg_model::security::Principal;
+use thalweg_service::http::SMALL_BODY_BYTES;
 use thalweg_service::tasks::{spawn_local, unless};
 use thalweg_service::{Broker, Caller};
 use tokio::sync::{mpsc, oneshot};
@@ -24,13 +25,15 @@ use super::instance::absent;
 use super::instances::name_in;
 use crate::error::{Code, Error, Result};
 use crate::formats::Format;
-use crate::http::{Body, Call, Reply};
+use crate::http::{Body, Call, Offered, Reply, Reservation};
 use crate::limits::{POLL_TIME_MAX, RETRYING_TIME_MAX};
 use crate::routes::{self, Kind, Route};
 use crate::{NAME, Proxy};
 
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(1);
+/// A relayed response stays in its home's budget for at most this long, while the other node reads it.
+const HANDOVER_TIME_MAX: Duration = Duration::from_secs(2);
 const HOMES_REMEMBERED_MAX: usize = 4096;
 const IDLE_CONNECTIONS_PER_NODE_MAX: usize = 8;
 
@@ -38,6 +41,13 @@ const IDLE_CONNECTIONS_PER_NODE_MAX: usize = 8;
 pub(crate) struct Arrival {
     pub(crate) relay: Relay,
     pub(crate) reply: oneshot::Sender<Relayed>,
+}
+
+/// The memory of a response on its way to the relaying node, which can pay only when it has read all of it.
+#[derive(Default)]
+struct Handover {
+    room: Option<Reservation>,
+    offer: Option<Offered>,
 }
 
 pub(crate) struct Peers {
@@ -156,7 +166,9 @@ impl Peers {
         let media_type = response.media_type.as_deref().and_then(Format::of_media_type).map(Format::media_type);
         let reply = Reply { media_type, page: response.page, ..Reply::bytes(response.body).status(response.status) };
 
-        // Only this node has the credentials. An offer that is not accepted moves no position.
+        // An offer that is not accepted moves no position, so both refusals come first.
+        let reply = reply.paid(&call.proxy.responses).await?;
+        // Only this node has the credentials.
         if response.offer.is_some() {
             call.check_login().await?;
         }
@@ -239,14 +251,27 @@ pub(crate) async fn serve(proxy: &Rc<Proxy>, mut arrivals: mpsc::UnboundedReceiv
     while let Some(Arrival { relay, mut reply }) = arrivals.recv().await {
         let proxy = Rc::clone(proxy);
         spawn_local(async move {
-            if let Some(outcome) = unless(reply.closed(), run(proxy, relay)).await {
-                drop(reply.send(outcome.unwrap_or(Relayed::Absent)));
+            let mut handover = Handover::default();
+            let Some(outcome) = unless(reply.closed(), run(proxy, relay, &mut handover)).await else { return };
+            if reply.send(outcome.unwrap_or(Relayed::Absent)).is_ok() {
+                handover.finish().await;
             }
         });
     }
 }
 
-async fn run(proxy: Rc<Proxy>, Relay { instance: name, errand }: Relay) -> Option<Relayed> {
+impl Handover {
+    /// Only a page's arrival is reported, by its acceptance.
+    async fn finish(self) {
+        let Some(_room) = self.room else { return };
+        match self.offer {
+            Some(offer) => drop(timeout(HANDOVER_TIME_MAX, offer.has_ended).await),
+            None => sleep(HANDOVER_TIME_MAX).await,
+        }
+    }
+}
+
+async fn run(proxy: Rc<Proxy>, Relay { instance: name, errand }: Relay, handover: &mut Handover) -> Option<Relayed> {
     let instance = proxy.instances.get(&name)?;
     let request = match errand {
         Errand::Replace(later) if later > instance.settings.birth => {
@@ -277,11 +302,18 @@ async fn run(proxy: Rc<Proxy>, Relay { instance: name, errand }: Relay) -> Optio
         wire: None,
     });
 
-    let Reply { status, media_type, page, offer, body: Body::Whole(body), .. } =
-        (route.handler)(&call).await.unwrap_or_else(Reply::from)
+    let answer = async { (route.handler)(&call).await?.paid(&call.proxy.responses).await };
+    let Reply { status, media_type, page, offer, room, body: Body::Whole(body), .. } =
+        answer.await.unwrap_or_else(Reply::from)
     else {
         return None;
     };
+    let offer_id = offer.as_ref().map(|offer| offer.id);
+    if body.len() > SMALL_BODY_BYTES {
+        *handover = Handover { room, offer };
+    }
+
     let body = String::from_utf8(body.into()).ok()?;
-    Some(Relayed::Response(HttpResponse { status, media_type: media_type.map(str::to_owned), page, offer, body }))
+    let media_type = media_type.map(str::to_owned);
+    Some(Relayed::Response(HttpResponse { status, media_type, page, offer: offer_id, body }))
 }

@@ -11,13 +11,19 @@ use super::reader::Found;
 use super::unpack::size_bytes;
 use crate::error::{Code, Result};
 use crate::formats::{Decode, Format, Payload, json, write_base64};
-use crate::http::Call;
+use crate::http::{Call, Reservation};
 use crate::limits::RECORDS_BODY_BYTES_MAX;
 
 const SIDES: [Side; 2] = [Side::Key, Side::Value];
 
 /// A key's or value's JSON, or the reason why it has none.
 type Text = Result<Vec<u8>, String>;
+
+/// Pays for a page's records before they are rendered, which can wait for a decoder. Their text may need more.
+pub(super) async fn reserve(call: &Call, page: &[Found]) -> Result<Reservation> {
+    let shown = page.iter().filter(|found| !found.is_omitted());
+    call.reserve(shown.map(|found| size_bytes(&found.record)).sum()).await
+}
 
 /// One line for each of the first records: at least one, if there is any.
 pub(super) async fn lines(call: &Call, format: Format, page: &[Found]) -> Result<Vec<Vec<u8>>> {
@@ -26,7 +32,7 @@ pub(super) async fn lines(call: &Call, format: Format, page: &[Found]) -> Result
         call.require(Operation::Read, ResourceType::Topic, &first.place.topic)?;
     }
     let texts = match (format, page) {
-        (_, [huge, ..]) if size_bytes(&huge.record) > RECORDS_BODY_BYTES_MAX => return Ok(vec![omitted(huge)]),
+        (_, [huge, ..]) if huge.is_omitted() => return Ok(vec![omitted(huge)]),
         (Format::Schema(_), _) => decode_some(call, page).await?,
         _ => page.iter().flat_map(|found| SIDES.map(|side| plain(format, found.part(side)))).collect(),
     };
@@ -35,6 +41,10 @@ pub(super) async fn lines(call: &Call, format: Format, page: &[Found]) -> Result
 }
 
 impl Found {
+    fn is_omitted(&self) -> bool {
+        size_bytes(&self.record) > RECORDS_BODY_BYTES_MAX
+    }
+
     fn part(&self, side: Side) -> Option<&[u8]> {
         if side == Side::Key { self.record.key.as_deref() } else { self.record.value.as_deref() }
     }

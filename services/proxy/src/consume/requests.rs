@@ -16,12 +16,12 @@ use thalweg_protocol::check_topic_name;
 use super::commits::committed_positions;
 use super::instance::Standing;
 use super::membership::{Membership, Subscription, Wanted};
-use super::reader::Reader;
+use super::reader::{Reader, check_partition_count};
 use super::{Place, by_topic, instances};
 use crate::error::{Code, Error, Result, retrying};
-use crate::formats::json::{List, Loose};
+use crate::formats::json::{self, List, Loose};
 use crate::http::{Call, Reply};
-use crate::limits::{INSTANCE_PARTITIONS_MAX, NAME_BYTES_MAX};
+use crate::limits::{INSTANCE_PARTITIONS_MAX, LISTING_BYTES_MAX, NAME_BYTES_MAX, OFFSETS_AT_ONCE};
 
 /// A compiled pattern with its caches, for each byte of its text.
 const PATTERN_MEMORY_FACTOR: usize = 1024;
@@ -63,9 +63,13 @@ fn require_topic_name(name: &str) -> Result<()> {
     check_topic_name(name).map_err(|why| Code::Unprocessable.because(format_args!("Invalid topic name: {why}.")))
 }
 
-/// `None` for a request without a body, which changes nothing.
+/// Each partition once, in the order of its first entry. `None` for a request without a body, which changes nothing.
 fn places_in(call: &Call) -> Result<Option<Vec<Place>>> {
-    call.json::<Partitions>()?.partitions.map(|list| list.0.iter().map(Entry::place).collect()).transpose()
+    let Some(List(entries)) = call.json::<Partitions>()?.partitions else { return Ok(None) };
+    let mut places: Vec<_> = entries.iter().map(Entry::place).collect::<Result<_>>()?;
+    let mut seen = BTreeSet::new();
+    places.retain(|place| seen.insert(place.clone()));
+    Ok(Some(places))
 }
 
 /// `None` for an empty list of topics.
@@ -160,6 +164,7 @@ pub(crate) async fn unsubscribe(call: &Call) -> Result<Reply> {
 pub(crate) async fn assign(call: &Call) -> Result<Reply> {
     let instance = instances::of(call)?;
     let Some(places) = places_in(call)? else { return Ok(Reply::empty(204)) };
+    check_partition_count(places.len())?;
     by_topic(&places).keys().try_for_each(|topic| call.require(Operation::Read, ResourceType::Topic, topic))?;
     let mut state = instance.lock().await?;
     if state.membership.is_some() {
@@ -233,7 +238,12 @@ async fn move_to(call: &Call, starts: impl Fn(&Reader) -> Vec<(Place, Start)>) -
     if let Some((Place { topic, partition }, _)) = starts.iter().find(|(place, _)| !state.reader.has(place)) {
         return Err(Code::WrongState.because(format_args!("{topic}-{partition} is not assigned to this instance.")));
     }
-    starts.iter().for_each(|(place, start)| state.seek(place, *start));
+    let image = instance.access.image();
+    for (place, start) in &starts {
+        // A partition that does not exist yet is empty. A later lookup of its end would skip its first records.
+        let is_end_of_absent = *start == Start::End && place.find_in(&image).is_none();
+        state.seek(place, if is_end_of_absent { Start::Beginning } else { *start });
+    }
     drop(state);
 
     // The end means this moment. Other failures are left to the next poll.
@@ -308,8 +318,31 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
 
 pub(crate) async fn committed(call: &Call) -> Result<Reply> {
     let outsider = Participant::new(call.client(), &instances::of(call)?.group);
-    let partitions = by_topic(&places_in(call)?.unwrap_or_default());
-    let commits = retrying(async || Ok(outsider.committed(&partitions).await?)).await?;
-    let shown = |commit: Commit| json!({"topic": commit.topic, "partition": commit.partition, "offset": commit.position.offset, "metadata": commit.metadata});
-    Ok(Reply::json(&json!({"offsets": commits.into_iter().map(shown).collect::<Vec<_>>()})))
+    let places = places_in(call)?.unwrap_or_default();
+
+    let mut body = br#"{"offsets":["#.to_vec();
+    let mut room = call.reserve(body.len()).await?;
+    let mut separator = "";
+    for some in places.chunks(OFFSETS_AT_ONCE) {
+        let partitions = by_topic(some);
+        for commit in retrying(async || Ok(outsider.committed(&partitions).await?)).await? {
+            body.extend_from_slice(separator.as_bytes());
+            separator = ",";
+            write_offset(&mut body, &commit);
+            if body.len() > LISTING_BYTES_MAX {
+                return Err(Code::Unprocessable.because(format_args!(
+                    "The offsets exceed {} MiB: ask for fewer partitions.",
+                    LISTING_BYTES_MAX >> 20
+                )));
+            }
+            room.grow_to(body.len()).await?;
+        }
+    }
+    body.extend_from_slice(b"]}");
+    body.shrink_to_fit();
+    Ok(Reply::bytes(body).paid_from(room))
+}
+
+fn write_offset(out: &mut Vec<u8>, Commit { topic, partition, position, metadata, .. }: &Commit) {
+    json::write(out, &json!({"topic": topic, "partition": partition, "offset": position.offset, "metadata": metadata}));
 }

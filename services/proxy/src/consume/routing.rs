@@ -86,14 +86,14 @@ impl Routing {
     }
 
     /// Returns the partitions of the topics that were deleted after the last call. A later topic of such a name is
-    /// read from its beginning.
+    /// read from its beginning, unless `auto.offset.reset` is `none`.
     pub(super) fn take_deleted(&mut self, image: &ClusterImage) -> Vec<Place> {
         let deleted: HashMap<_, _> = self.ids.extract_if(|_, id| image.topic_by_id(*id).is_none()).collect();
         self.names.retain(|_, name| !deleted.contains_key(&**name));
 
         let mut places = Vec::new();
         for (place, cursor) in self.cursors.iter_mut().filter(|(place, _)| deleted.contains_key(&place.topic)) {
-            *cursor = Some(Cursor::new(Start::Beginning, &self.config));
+            *cursor = self.config.reset.map(|_| Cursor::new(Start::Beginning, &self.config));
             places.push(place.clone());
         }
         places

@@ -15,7 +15,7 @@ use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::{Quoted, unicode};
 use thalweg_service::{Caller, Denial};
 
-use super::Wire;
+use super::{Reservation, Wire};
 use crate::error::{Code, Result};
 use crate::limits::NAME_BYTES_MAX;
 use crate::routes::Parameters;
@@ -91,6 +91,13 @@ impl Call {
 
     pub(crate) fn wire(&self) -> &Wire {
         self.wire.as_ref().expect("only the routes of an instance are relayed, and they need no connection")
+    }
+
+    /// Room for the response, or for its beginning.
+    pub(crate) async fn reserve(&self, bytes: usize) -> Result<Reservation> {
+        let mut room = Reservation::new(&self.proxy.responses);
+        room.grow_to(bytes).await?;
+        Ok(room)
     }
 
     /// A client with the caller's rights and quotas.

@@ -16,11 +16,11 @@ use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 use thalweg_service::http::body::receive;
 use thalweg_service::http::json::check_values;
-use thalweg_service::http::{Connection, Limits, SMALL_BODY_BYTES, Site, is_from_browser, media_types};
+use thalweg_service::http::{Connection, Limits, Site, is_from_browser, media_types};
 
 pub(crate) use self::call::{Call, escaped};
 pub(crate) use self::gzip::Gzip;
-pub(crate) use self::reply::{Body, Outlet, Reply, Reservation, Wire};
+pub(crate) use self::reply::{Body, Offered, Outlet, Reply, Reservation, Wire};
 use self::sending::Sending;
 use crate::Proxy;
 use crate::consume::events::EventSource;
@@ -108,21 +108,19 @@ impl Proxy {
             check_values(&call.body, BODY_VALUES_MAX).map_err(|error| Code::TooLarge.because(error))?;
         }
 
-        if route.kind == Kind::Instance || call.body.len() > SMALL_BODY_BYTES {
-            call.wire().require_room().await?;
-        }
         let call = Rc::new(call);
-        match route.kind {
-            Kind::Instance => Ok(relay::answer(&call, route).await?.within(call.wire()).await),
+        let reply = match route.kind {
+            Kind::Instance => relay::answer(&call, route).await?,
             Kind::Cluster => {
                 // A change can wait long for the controller, and must not hold up the reads.
                 let turns = if call.head.method == Method::GET { &self.cluster_reads } else { &self.cluster_changes };
                 let _turn = turns.acquire().await;
                 call.check_login().await?;
-                (route.handler)(&call).await?.counted(call.wire()).await
+                (route.handler)(&call).await?
             }
-            _ => Ok((route.handler)(&call).await?.within(call.wire()).await),
-        }
+            _ => (route.handler)(&call).await?,
+        };
+        reply.counted(call.wire()).await
     }
 
     fn respond(&self, reply: Reply, usual_type: &'static str, has_progressed: Rc<Cell<bool>>) -> Response<Sending> {

@@ -1,4 +1,7 @@
 //! Responses, whole or in parts, and their memory.
+//!
+//! **Invariant:** no large body leaves the proxy unpaid. A route that stores records or moves a position takes its
+//! [`Reservation`] before that, so a refusal changes nothing.
 
 use std::sync::Arc;
 
@@ -6,12 +9,11 @@ use bytes::Bytes;
 use serde::Serialize;
 use thalweg_messages::relay::OfferId;
 use thalweg_service::Occupant;
-use thalweg_service::http::{BodyMemory, SMALL_BODY_BYTES};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use thalweg_service::http::{self, BodyMemory, SMALL_BODY_BYTES};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::error::{Code, Error, Result};
 use crate::formats::json;
-use crate::limits::PAGE_BYTES_MAX;
 
 pub(crate) struct Reply {
     pub(crate) status: u16,
@@ -21,8 +23,17 @@ pub(crate) struct Reply {
     pub(crate) page: Option<u64>,
     pub(crate) location: Option<String>,
     /// For a relayed poll.
-    pub(crate) offer: Option<OfferId>,
+    pub(crate) offer: Option<Offered>,
     pub(crate) body: Body,
+    /// The part of the body's memory that its route has paid for.
+    pub(crate) room: Option<Reservation>,
+}
+
+/// A page that has moved no position yet.
+pub(crate) struct Offered {
+    pub(crate) id: OfferId,
+    /// Its sender is dropped when the page is accepted or withdrawn.
+    pub(crate) has_ended: oneshot::Receiver<()>,
 }
 
 pub(crate) enum Body {
@@ -44,12 +55,20 @@ pub(crate) struct Outlet {
     wire: Wire,
 }
 
-/// Room in the budget for a response that is being built. It must be dropped before the response is counted.
-#[derive(Default)]
-pub(crate) struct Reservation {
-    bytes: usize,
-    held: Vec<OwnedSemaphorePermit>,
+/// A part whose sender waits until the connection has taken all of it.
+struct AwaitedPart {
+    bytes: Bytes,
+    _unsent: oneshot::Sender<()>,
 }
+
+impl AsRef<[u8]> for AwaitedPart {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Room in the budget for a response that is being built. It goes with the response until that is sent.
+pub(crate) struct Reservation(http::Reservation);
 
 impl Reply {
     pub(crate) fn bytes(body: impl Into<Bytes>) -> Self {
@@ -61,6 +80,7 @@ impl Reply {
             location: None,
             offer: None,
             body: Body::Whole(body.into()),
+            room: None,
         }
     }
 
@@ -86,24 +106,27 @@ impl Reply {
         Self { media_type: Some(name), ..self }
     }
 
-    /// Counts a large body against the budget until it is sent.
+    pub(crate) fn paid_from(self, room: Reservation) -> Self {
+        Self { room: Some(room), ..self }
+    }
+
+    /// Pays for the part of a whole body that its route has not paid for.
+    pub(crate) async fn paid(mut self, memory: &Arc<BodyMemory>) -> Result<Self> {
+        if let Body::Whole(body) = &self.body {
+            self.room.get_or_insert_with(|| Reservation::new(memory)).grow_to(body.len()).await?;
+        }
+        Ok(self)
+    }
+
+    /// Counts a large body against the budget until it is sent. After [`Self::paid`] it cannot fail.
     pub(super) async fn counted(mut self, wire: &Wire) -> Result<Self> {
-        self.count(wire).await.map(|()| self)
-    }
-
-    /// Like [`Self::counted`], for a request that has stored records or moved a position. It cannot be refused any more.
-    pub(super) async fn within(mut self, wire: &Wire) -> Self {
-        drop(self.count(wire).await);
-        self
-    }
-
-    async fn count(&mut self, wire: &Wire) -> Result<()> {
+        let room = self.room.take();
         if let Body::Whole(body) = &mut self.body
             && body.len() > SMALL_BODY_BYTES
         {
-            *body = wire.hold(body.clone()).await?;
+            *body = wire.hold(std::mem::take(body), room).await?;
         }
-        Ok(())
+        Ok(self)
     }
 }
 
@@ -118,36 +141,36 @@ fn no_room() -> Error {
 }
 
 impl Wire {
-    /// For a request whose large response could not be refused afterwards.
-    pub(super) async fn require_room(&self) -> Result<()> {
-        if self.memory.transfer(&self.occupant).grow(8 * PAGE_BYTES_MAX).await { Ok(()) } else { Err(no_room()) }
-    }
-
-    async fn hold(&self, body: Bytes) -> Result<Bytes> {
-        self.memory.transfer(&self.occupant).hold(body).await.ok_or_else(no_room)
+    async fn hold(&self, body: Bytes, room: Option<Reservation>) -> Result<Bytes> {
+        let Reservation(room) = room.unwrap_or_else(|| Reservation::new(&self.memory));
+        room.hold(body, &self.occupant).await.ok_or_else(no_room)
     }
 }
 
 impl Reservation {
+    pub(crate) fn new(memory: &Arc<BodyMemory>) -> Self {
+        Self(memory.reservation())
+    }
+
     /// A small response needs no room.
-    pub(crate) async fn grow_to(&mut self, bytes: usize, wire: &Wire) -> Result<()> {
-        if bytes <= self.bytes.max(SMALL_BODY_BYTES) {
-            return Ok(());
-        }
-        let mut transfer = wire.memory.transfer(&wire.occupant);
-        if !transfer.grow(bytes - self.bytes).await {
-            return Err(no_room());
-        }
-        self.held.extend(transfer.finish());
-        self.bytes = bytes;
-        Ok(())
+    pub(crate) async fn grow_to(&mut self, bytes: usize) -> Result<()> {
+        if bytes <= SMALL_BODY_BYTES || self.0.grow_to(bytes).await { Ok(()) } else { Err(no_room()) }
     }
 }
 
 impl Outlet {
-    pub(crate) async fn send(&self, part: impl Into<Bytes>) -> Result<()> {
-        let part = self.wire.hold(part.into()).await?;
+    /// Small parts count too, because many of them can wait. `room` is what the route has paid for this one.
+    pub(crate) async fn send(&self, part: impl Into<Bytes>, room: Option<Reservation>) -> Result<()> {
+        let part = self.wire.hold(part.into(), room).await?;
         self.parts.send(part).await.map_err(|_| Code::BadRequest.because("The client has left."))?;
+        Ok(())
+    }
+
+    /// Like [`Self::send`], and returns when the connection has taken the part.
+    pub(crate) async fn send_and_wait(&self, part: Vec<u8>, room: Option<Reservation>) -> Result<()> {
+        let (unsent, is_sent) = oneshot::channel();
+        self.send(Bytes::from_owner(AwaitedPart { bytes: part.into(), _unsent: unsent }), room).await?;
+        let _ = is_sent.await;
         Ok(())
     }
 

@@ -52,7 +52,5 @@ fn pay_for_conversion(call: &Call, records_and_headers: usize, text_bytes: usize
 /// A request whose records are stored cannot be refused any more, so its response gets room before.
 async fn reserve_response(call: &Call, bytes: usize) -> Result<Reservation> {
     check_request_size(bytes, call.proxy.unwritten.total())?;
-    let mut reservation = Reservation::default();
-    reservation.grow_to(bytes, call.wire()).await?;
-    Ok(reservation)
+    call.reserve(bytes).await
 }

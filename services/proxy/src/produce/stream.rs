@@ -16,15 +16,22 @@ use super::destination::require_final;
 use super::v3::{self, Outcomes, Receipt, Sizes};
 use crate::error::{Brevity, Code, Result};
 use crate::formats::json;
-use crate::http::{Call, Outlet, Reply};
+use crate::http::{Call, Outlet, Reply, Reservation};
 use crate::limits::{LIST_ITEMS_MAX, RECORDS_BODY_BYTES_MAX};
 
 /// Many clients read no response until they have sent everything. The parts count against the budget.
 const BACKLOG_PARTS: usize = 4096;
 
+/// The response to some records.
+struct Lines {
+    text: Vec<u8>,
+    room: Reservation,
+}
+
 pub(crate) async fn post(call: &Rc<Call>) -> Result<Reply> {
     let Some(body) = call.stream.take() else {
-        return first_lines(store(call, call.text()?.as_bytes()).await?).map(Reply::bytes);
+        let Lines { text, room } = first_lines(store(call, call.text()?.as_bytes()).await?)?;
+        return Ok(Reply::bytes(text).paid_from(room));
     };
 
     let mut source = Source { body, buffer: Vec::new(), splitter: Splitter::default(), memory: None };
@@ -43,24 +50,26 @@ pub(crate) async fn post(call: &Rc<Call>) -> Result<Reply> {
 }
 
 /// These can still decide the status.
-fn first_lines(outcomes: Outcomes<'_>) -> Result<Vec<u8>> {
+fn first_lines(outcomes: Outcomes<'_>) -> Result<Lines> {
     if outcomes.list.is_empty() {
         return Err(Code::InvalidPayload.because("The request has no records."));
     }
     require_final(&outcomes.list)?;
-    Ok(lines(&outcomes.list))
+    Ok(Lines { text: lines(&outcomes.list), room: outcomes.room })
 }
 
-async fn continue_after(first: Vec<u8>, call: &Call, mut source: Source, outlet: &Outlet) -> Result<()> {
-    outlet.send(first).await?;
+async fn continue_after(first: Lines, call: &Call, mut source: Source, outlet: &Outlet) -> Result<()> {
+    outlet.send(first.text, Some(first.room)).await?;
     loop {
         let text = source.next(call).await?;
         if text.trim_ascii().is_empty() {
             return Ok(());
         }
         call.check_login().await?;
-        let part = lines(&store(call, &text).await?.list);
-        outlet.send(part).await?;
+        let Outcomes { list, room } = store(call, &text).await?;
+        let part = lines(&list);
+        drop(list);
+        outlet.send(part, Some(room)).await?;
     }
 }
 

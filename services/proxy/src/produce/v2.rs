@@ -89,14 +89,14 @@ pub(crate) async fn post(call: &Call) -> Result<Reply> {
 
     let destination = Destination::of(call).await?;
     records.iter().try_for_each(|record| destination.check_partition(record))?;
-    let _room = reserve_response(call, records.len() * OUTCOME_BYTES).await?;
+    let room = reserve_response(call, records.len() * OUTCOME_BYTES).await?;
     drop(conversion);
     let outcomes = destination.store(records).await?;
     require_final(&outcomes)?;
     require_some_success(&outcomes)?;
 
     response.offsets = outcomes.iter().map(offset).collect();
-    Ok(Reply::json(&response))
+    Ok(Reply::json(&response).paid_from(room))
 }
 
 fn read_records(given: Vec<Given<'_>>, format: Format, partition: Option<i32>) -> Result<Vec<Record>> {

@@ -26,7 +26,8 @@ const SCHEMA_BYTES: usize = 60;
 /// The outcome of each record, in order.
 pub(super) struct Outcomes<'a> {
     pub(super) list: Vec<Result<Receipt<'a>>>,
-    _room_for_response: Reservation,
+    /// For the response.
+    pub(super) room: Reservation,
 }
 
 /// The sizes in a request's text that its records do not show.
@@ -108,7 +109,7 @@ pub(crate) async fn post_batch(call: &Call) -> Result<Reply> {
             Err(outcome) => response.failures.push(Entry { id, outcome }),
         }
     }
-    Ok(Reply::json(&response).status(207))
+    Ok(Reply::json(&response).status(207).paid_from(outcomes.room))
 }
 
 /// After an error of its own, nothing was stored.
@@ -123,7 +124,7 @@ pub(super) async fn store<'a>(call: &'a Call, given: Vec<Result<Given<'_>>>, siz
     let room = reserve_response(call, drafts.len() * OUTCOME_BYTES + further_bytes + sizes.ids_bytes).await?;
     if drafts.iter().all(Result::is_err) {
         let list = drafts.into_iter().filter_map(Result::err).map(Err).collect();
-        return Ok(Outcomes { list, _room_for_response: room });
+        return Ok(Outcomes { list, room });
     }
 
     let destination = Destination::of(call).await?;
@@ -153,7 +154,7 @@ pub(super) async fn store<'a>(call: &'a Call, given: Vec<Result<Given<'_>>>, siz
         })
     };
     let list = receipts.into_iter().map(|receipt| receipt.and_then(&mut complete)).collect();
-    Ok(Outcomes { list, _room_for_response: room })
+    Ok(Outcomes { list, room })
 }
 
 impl Draft {
