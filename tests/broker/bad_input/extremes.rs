@@ -8,12 +8,14 @@ use std::time::Duration;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use thalweg_protocol::messages::{
-    ApiKey, CreateAclsRequest, DescribeConfigsRequest, GroupId, OffsetCommitRequest, OffsetFetchRequest, TopicName,
+    ApiKey, CreateAclsRequest, DescribeConfigsRequest, DescribeGroupsRequest, GroupId, JoinGroupRequest,
+    OffsetCommitRequest, OffsetFetchRequest, TopicName,
 };
-use thalweg_testkit::{Broker, ControlGroup, Options, skip};
+use thalweg_testkit::{Broker, ControlGroup, Options, Signal, eventually, skip};
 
 use super::memory_kib;
 use super::swollen::{Growth, Swelling};
@@ -96,6 +98,58 @@ fn large_responses_take_turns_and_arrive_whole() {
         }
     });
     assert_eq!(node.memory_excess(), None);
+}
+
+#[test]
+fn a_repeated_join_pays_for_the_members_in_its_response() {
+    const CLIENTS: usize = 100;
+    const MEMBERS: usize = 4;
+    const METADATA_BYTES: usize = 3 << 20;
+    let Some(mut node) = Node::start(SHORT, Rights::All) else { return };
+    let protocol = JoinGroupRequestProtocol::default().with_name(StrBytes::from_static_str("range"));
+    let join = JoinGroupRequest::default()
+        .with_group_id(GroupId(StrBytes::from_static_str("heavy")))
+        .with_protocol_type(StrBytes::from_static_str("other"))
+        .with_session_timeout_ms(600_000)
+        .with_rebalance_timeout_ms(600_000);
+
+    // The leader's own metadata is short, and so is its request.
+    let of_leader = join.clone().with_protocols(vec![protocol.clone()]);
+    let joined = eventually(|| {
+        let joined = node.client.ask(3, &of_leader);
+        if joined.error_code == 0 { Ok(joined) } else { Err(format!("{joined:?}")) }
+    });
+    let of_leader = of_leader.with_member_id(joined.member_id);
+    let of_member = join.with_protocols(vec![protocol.with_metadata(vec![0; METADATA_BYTES].into())]);
+    let mut members: Vec<_> = (1..MEMBERS).map(|_| Client::connect(node.broker.bootstrap())).collect();
+    for member in &mut members {
+        assert!(member.request(3, &of_member));
+    }
+    // The leader's join ends the round, which must have all members by then.
+    let describe = DescribeGroupsRequest::default().with_groups(vec![of_leader.group_id.clone()]);
+    eventually(|| match node.client.ask(5, &describe).groups[0].members.len() {
+        MEMBERS => Ok(()),
+        count => Err(format!("{count} members")),
+    });
+
+    let mut clients: Vec<_> = (0..CLIENTS).map(|_| Client::connect(node.broker.bootstrap())).collect();
+    for client in &mut clients {
+        client.ask(5, &describe.clone().with_groups(Vec::new()));
+    }
+    node.broker.pause();
+    for client in &mut clients {
+        assert!(client.request(3, &of_leader));
+    }
+    node.broker.signal(Signal::Continue);
+    // The others are slow meanwhile, and may lose their connections for that.
+    for client in clients.iter_mut().rev() {
+        match client.response::<JoinGroupRequest>(3, PATIENCE) {
+            Ok(joined) => assert_eq!(joined.members.len(), MEMBERS),
+            Err(reply) => assert!(matches!(reply, Reply::Closed), "{reply:?}"),
+        }
+    }
+    assert_eq!(node.memory_excess(), None);
+    assert_eq!(node.client.ask(3, &of_leader).members.len(), MEMBERS);
 }
 
 #[test]

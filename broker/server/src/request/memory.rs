@@ -88,6 +88,10 @@ impl RequestMemory {
         self.large.borrow().is_some()
     }
 
+    pub(super) fn is_response_covered(&self) -> bool {
+        self.large.borrow().as_ref().is_some_and(|large| large.response.is_some())
+    }
+
     pub(super) fn allowance(&self, first: impl FnOnce() -> Allowance) -> Allowance {
         self.allowance.borrow_mut().get_or_insert_with(first).clone()
     }

@@ -3,6 +3,7 @@
 
 use std::any::type_name;
 use std::collections::BTreeMap;
+use std::pin::pin;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -22,6 +23,8 @@ const FREE_BYTES: usize = 128 * 1024;
 const USUAL_PRICE_MAX_BYTES: usize = 2 << 20;
 /// The second allowance of a response. Many such responses are built at once.
 const MEDIUM_RESPONSE_BYTES: usize = 8 << 20;
+/// The memory of a response that is not encoded yet. It shares its long values with the node's state.
+const WAITING_RESPONSE_MAX_BYTES: usize = 1 << 20;
 
 impl Context {
     /// Checks a body, waits for its memory, and decodes it. The error closes the connection.
@@ -39,7 +42,7 @@ impl Context {
     /// Waits for the memory of a request's elements with their results, and of the bytes that the handler and the
     /// response copy from it. The error closes the connection.
     pub async fn pay_for_request(&self, elements: usize, echoed_bytes: usize) -> Result<(), Answer> {
-        let price_bytes = elements * ELEMENT_PRICE_BYTES + 2 * echoed_bytes;
+        let price_bytes = price_of(elements, echoed_bytes);
         if price_bytes <= FREE_BYTES { Ok(()) } else { self.pay_price(price_bytes).await }
     }
 
@@ -122,7 +125,46 @@ impl Context {
     where
         Response: Encodable + HeaderVersion + ErrorCodes + Send + 'static,
     {
+        if self.memory.is_response_covered() {
+            return self.respond_apart(response).await;
+        }
+
+        let version = self.version;
+        // A response that cannot be encoded fails later.
+        let measure = move || (response.compute_size(version).unwrap_or_default(), response);
+        let (size_bytes, response) =
+            if self.memory.is_large() { unblock(measure).boxed_local().await } else { measure() };
+        if let Err(close) = self.pay_for_excess(size_bytes).await {
+            return close;
+        }
         if self.memory.is_large() { self.respond_apart(response).await } else { self.respond(&response) }
+    }
+
+    /// Waits for the memory of a response that is larger than its handler has paid for, such as a group's members in
+    /// JoinGroup. The error closes the connection.
+    pub async fn pay_for_excess(&self, size_bytes: usize) -> Result<(), Answer> {
+        let request = self.memory.size.get();
+        let paid_bytes = FREE_BYTES + price_of(request.elements, request.bytes);
+        if size_bytes <= paid_bytes { Ok(()) } else { self.await_excess(size_bytes).await }
+    }
+
+    /// The box keeps this code out of each API's future.
+    #[inline(never)]
+    fn await_excess(&self, size_bytes: usize) -> LocalBoxFuture<'_, Result<(), Answer>> {
+        let paying = async move {
+            let mut taking = pin!(self.expect_response(size_bytes));
+            if taking.as_mut().now_or_never().is_some() {
+                return Ok(());
+            }
+            if !self.memory.may_wait(&self.core.budgets.waiting, size_bytes.min(WAITING_RESPONSE_MAX_BYTES)) {
+                return Err(Answer::Close(format!(
+                    "its response has {size_bytes} bytes, and too many others wait for memory"
+                )));
+            }
+            taking.await;
+            Ok(())
+        };
+        paying.boxed_local()
     }
 
     /// A worker counts the response's errors, encodes it and frees it.
@@ -146,6 +188,10 @@ impl Context {
         };
         finishing.boxed_local()
     }
+}
+
+const fn price_of(elements: usize, echoed_bytes: usize) -> usize {
+    elements * ELEMENT_PRICE_BYTES + 2 * echoed_bytes
 }
 
 fn decode_apart<R: Request + Send + 'static>(

@@ -69,9 +69,10 @@ pub async fn answer(context: Context, body: Bytes) -> Answer {
     } else {
         unblock(move || encode(correlation_id, &reply)).await
     };
-    match frame {
-        Some(frame) => Answer::Send([frame].into()),
-        None => Answer::Close("an admin response could not be encoded".to_owned()),
+    let Some(frame) = frame else { return Answer::Close("an admin response could not be encoded".to_owned()) };
+    match context.pay_for_excess(frame.len()).await {
+        Ok(()) => Answer::Send([frame].into()),
+        Err(close) => close,
     }
 }
 
