@@ -1,6 +1,7 @@
 //! The owner's part of a fetch: looks at partitions, leaves a watch on each, and reads those that have an allotment.
 //! It never waits for records or for memory.
 
+use std::collections::HashSet;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,14 +10,16 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::{BatchHeader, without_fillers};
+use thalweg_protocol::records::{BatchHeader, batches, without_fillers};
 use thalweg_protocol::{Few, KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 use thalweg_replica::errors;
 use thalweg_replica::partition::{Changes, EpochCheck, Proof};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::{Extent, LogRef, MemoryRead, ReadResult, ReadStart, RemoteError, read_ahead, read_long};
+use thalweg_storage::log::{
+    AbortedTransaction, Extent, LogRef, MemoryRead, ReadResult, ReadStart, RemoteError, read_ahead, read_long,
+};
 
 use super::closest::closer_replica;
 use super::remote::awaits_store;
@@ -26,6 +29,8 @@ use crate::clients::fetch::room::{Allotment, Room};
 use crate::clients::fetch::session::Reader;
 use crate::cores::Core;
 use crate::metrics::Spent;
+
+const ABORTS_UNFILTERED_MAX: usize = 16;
 
 /// The limit on one order's reads in flight. Each may also load a segment's index.
 const READS_AT_ONCE_MAX: usize = 16;
@@ -191,9 +196,21 @@ async fn read(
     {
         // The change that has removed the records also fires the watch.
         let Some(aborted) = source.start.aborted(log, after.min(source.end)).await? else { return Ok(Outcome::AtEnd) };
-        records.aborted = aborted;
+        records.aborted = concerning(&records.chunks, aborted);
     }
     Ok(outcome)
+}
+
+/// Shortens a long list to the producers that have a batch among the records. Any number of other transactions can span
+/// those, and only the records' memory is reserved.
+fn concerning(chunks: &[Bytes], mut aborted: Vec<AbortedTransaction>) -> Vec<AbortedTransaction> {
+    if aborted.len() > ABORTS_UNFILTERED_MAX {
+        let batches = chunks.iter().flat_map(|chunk| batches(chunk).flatten());
+        let producers: HashSet<_> = batches.map(|batch| batch.header.producer_id).collect();
+        aborted.retain(|aborted| producers.contains(&aborted.producer));
+        aborted.shrink_to_fit();
+    }
+    aborted
 }
 
 /// The store is slow or away. That is no error for a consumer, whose fetch just has no records.
@@ -305,4 +322,29 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
     let start = ReadStart::new(&partition.log.borrow(), from);
     let source = |extent| Source { item: *item, offsets, log: Rc::clone(&partition.log), start, end, extent };
     Ok(extent.map(source).map_or(Found::None(offsets, Outcome::AtEnd), Found::Records))
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use thalweg_protocol::records::BatchBuilder;
+    use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
+
+    use super::*;
+
+    #[test]
+    fn a_long_list_of_aborts_keeps_only_the_records_producers() {
+        let mut batch = BatchBuilder::new().with_producer(ProducerId(7), ProducerEpoch(0), 0).transactional();
+        batch.push(TimestampMs(0), None, Some(b"aborted"), &[]).unwrap();
+        let spanning = |producer| AbortedTransaction {
+            producer: ProducerId(producer),
+            first_offset: KafkaOffset::ZERO,
+            last_offset: KafkaOffset(1000 + producer),
+            last_stable_offset: KafkaOffset::ZERO,
+        };
+
+        let chunks = [batch.build().unwrap().freeze()];
+        assert_eq!(concerning(&chunks, (0..1000).map(spanning).collect()), [spanning(7)]);
+    }
 }
