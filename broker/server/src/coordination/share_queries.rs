@@ -39,7 +39,7 @@ async fn ask_here(
     group: &StrBytes,
     ask: fn(&GroupShard, &str) -> Result<bool, ErrorCode>,
 ) -> Result<bool, ErrorCode> {
-    let (_, shard) = locate::partition_of(core, OFFSETS_TOPIC, group).ok_or(ErrorCode::GroupIdNotFound)?;
+    let (_, shard) = locate::partition_of(core, OFFSETS_TOPIC, group).ok_or(ErrorCode::CoordinatorNotAvailable)?;
     let group = group.clone();
     let asked = core.on(core.owner(shard), move |core: Core| async move {
         let hosted = core.shard::<GroupShard>(shard).await?;
@@ -50,7 +50,8 @@ async fn ask_here(
 
 /// A share-partition's stored state, and the epoch of the leader that wrote it. Fails unless this node coordinates it.
 pub async fn state_here(core: &Core, key: StateKey) -> Result<Option<(KeptState, i32)>, ErrorCode> {
-    let Some((_, shard)) = locate::partition_of(core, STATE_TOPIC, &key.coordinator_key()) else { return Ok(None) };
+    let found = locate::partition_of(core, STATE_TOPIC, &key.coordinator_key());
+    let (_, shard) = found.ok_or(ErrorCode::CoordinatorNotAvailable)?;
     let asked = core.on(core.owner(shard), move |core: Core| async move {
         let hosted = core.shard::<ShareStateShard>(shard).await?;
         let shard = hosted.shard.borrow();

@@ -4,10 +4,10 @@
 //! - v3 authorized operations; v6 GROUP_ID_NOT_FOUND (KIP-1043)
 
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_groups_response::DescribedGroup;
 use thalweg_protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
-use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
 use crate::handlers::groups;
@@ -34,14 +34,6 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     if let Err(code) = context.check_group(Operation::Describe, &id) {
         return failed(code);
     }
-    let shard = match groups::shard_of(&context.core, &id.0) {
-        Ok(shard) => shard,
-        Err(_) => {
-            // No group can exist before `__consumer_offsets` does.
-            let dead = failed(if version >= 6 { ErrorCode::GroupIdNotFound } else { ErrorCode::None });
-            return dead.with_group_state(StrBytes::from_static_str("Dead"));
-        }
-    };
     let wanted = id.clone();
-    groups::describe(context, shard, move |shard| shard.describe(&wanted, version)).await.unwrap_or_else(failed)
+    groups::describe(context, &id, move |shard| shard.describe(&wanted, version)).await.unwrap_or_else(failed)
 }

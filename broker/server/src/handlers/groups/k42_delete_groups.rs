@@ -21,8 +21,10 @@ pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> De
 }
 
 async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {
+    let failed =
+        |code: ErrorCode| vec![DeletableGroupResult::default().with_group_id(id.clone()).with_error_code(code.code())];
     if let Err(code) = context.check_group(Operation::Delete, &id) {
-        return vec![DeletableGroupResult::default().with_group_id(id).with_error_code(code.code())];
+        return failed(code);
     }
     // Delete a share group's state first. If that fails, the group still exists and the client can retry.
     if let Ok(false) = context.core.share_group_has_members(&id.0).await
@@ -32,11 +34,5 @@ async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {
     }
     let wanted = id.clone();
     let asked = groups::tell(context, &id.0, move |shard, caller, now| shard.delete_groups(&[wanted], caller, now));
-    let code = match asked.await {
-        Ok(results) => return results,
-        // No group can exist before `__consumer_offsets` does.
-        Err(ErrorCode::CoordinatorNotAvailable) => ErrorCode::GroupIdNotFound,
-        Err(code) => code,
-    };
-    vec![DeletableGroupResult::default().with_group_id(id).with_error_code(code.code())]
+    asked.await.unwrap_or_else(failed)
 }

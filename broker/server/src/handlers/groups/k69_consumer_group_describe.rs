@@ -44,8 +44,6 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     if let Err(code) = checked {
         return failed(code);
     }
-    // No group can exist before `__consumer_offsets` does.
-    let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
-    groups::describe(context, shard, move |shard| shard.describe_consumer(&wanted)).await.unwrap_or_else(failed)
+    groups::describe(context, &id, move |shard| shard.describe_consumer(&wanted)).await.unwrap_or_else(failed)
 }

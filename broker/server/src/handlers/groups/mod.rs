@@ -112,7 +112,8 @@ pub fn check_modern(core: &Core) -> Result<(), ErrorCode> {
     if core.image().feature(features::GROUP_VERSION) > 0 { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }
 
-/// The Raft group of the partition that a consumer group belongs to.
+/// The Raft group of the partition that a consumer group belongs to. Without `__consumer_offsets` in this node's image,
+/// the group may still exist.
 pub fn shard_of(core: &Core, group: &str) -> Result<GroupId, ErrorCode> {
     let found = locate::partition_of(core, OFFSETS_TOPIC, group);
     found.map(|(_, group)| group).ok_or(ErrorCode::CoordinatorNotAvailable)
@@ -216,9 +217,10 @@ impl Origin {
 /// Describes a group on its shard's core, and pays for the description there.
 pub async fn describe<D: Encodable + Send + 'static>(
     context: &Context,
-    shard: GroupId,
+    group: &str,
     describe: impl FnOnce(&GroupShard) -> D + Send + 'static,
 ) -> Result<D, ErrorCode> {
+    let shard = shard_of(&context.core, group)?;
     let allowance = context.allowance();
     allowance.check()?;
     let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {

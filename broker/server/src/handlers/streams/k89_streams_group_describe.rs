@@ -47,11 +47,9 @@ async fn describe(context: &Context, id: GroupId, with_description: bool) -> Des
     if let Err(code) = checked {
         return failed(code);
     }
-    // No group can exist before `__consumer_offsets` does.
-    let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
     // Of this API's types, only a whole response tells its encoded size.
-    let described = groups::describe(context, shard, move |shard| {
+    let described = groups::describe(context, &id, move |shard| {
         StreamsGroupDescribeResponse::default().with_groups(vec![shard.describe_streams(&wanted, with_description)])
     });
     described.await.and_then(|mut only| only.groups.pop().ok_or(ErrorCode::UnknownServerError)).unwrap_or_else(failed)
