@@ -136,13 +136,11 @@ impl Service {
         details: &mut Vec<(&'static str, String)>,
     ) -> Result<(Response, bool)> {
         let deadline = Instant::now() + WRITE_TIMEOUT;
-        // Most registrations repeat a stored schema. They wait for no writer, and survive the loss of the leader.
+        // Most registrations repeat a stored schema. They wait for no writer.
         let caught_up = self.store.catch_up(Instant::now(), READ_TIMEOUT).await;
         let mut snapshot = self.store.snapshot();
         let mut outcome = match (self.decide(asked, Arc::clone(&snapshot)).await, caught_up) {
-            (Ok(outcome), _) if outcome.change.records.is_empty() && snapshot.is_loaded => {
-                return Ok((outcome.response, false));
-            }
+            (Ok(outcome), Ok(())) if outcome.change.records.is_empty() => return Ok((outcome.response, false)),
             (outcome, Ok(())) => Some(outcome?),
             (Err(denied), _) if denied.code == Code::Denied => return Err(denied),
             (_, Err(_)) => None,

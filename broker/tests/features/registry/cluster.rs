@@ -83,6 +83,8 @@ fn a_node_without_a_majority_serves_its_schemas_and_denies_none() {
     let survivor = cluster.get(3);
     soon(|| (get(survivor, "/schemas/ids/99")["error_code"] == 50001).then_some(()));
     assert_eq!(get(survivor, &format!("/schemas/ids/{id}"))["subject"], "s");
-    assert_eq!(register(survivor, "s", &record("R", "")), id);
+    assert_eq!(ask(survivor, "POST /subjects/s", &record("R", ""))["id"], id);
+    // Another node may have deleted the subject.
+    assert_eq!(ask(survivor, "POST /subjects/s/versions", &record("R", ""))["error_code"], 50001);
     assert!(survivor.metric("thalweg_registry_stale_reads_total") > 0);
 }
