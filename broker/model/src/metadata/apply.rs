@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use thalweg_messages::admin::NodeState;
 use thalweg_protocol::{LeaderEpoch, TimestampMs};
-use thalweg_raft_types::{GroupId, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
 use super::{Broker, ClusterImage, ClusterLevel, Command, Outcome, PartitionInfo, Rejection, Seat, Topic};
@@ -373,6 +373,9 @@ impl ClusterImage {
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
             self.groups.remove(&info.group);
             self.forked.remove(&(info.forks.last_number(), info.group));
+            if info.recovery.incarnation != Incarnation::ZERO && self.level >= ClusterLevel::SAFEGUARDS {
+                self.deleted_incarnations.insert(info.group, info.recovery.incarnation);
+            }
         }
         self.note_topic_change(&name);
         Ok(Outcome::Done)

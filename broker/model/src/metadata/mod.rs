@@ -50,7 +50,7 @@ pub use spared::SPARED_PER_COMMAND_MAX;
 use thalweg_messages::admin::NodeState;
 use thalweg_messages::spared::SparedItem;
 use thalweg_protocol::{NodeId, PartitionIndex};
-use thalweg_raft_types::GroupId;
+use thalweg_raft_types::{GroupId, Incarnation};
 use uuid::Uuid;
 
 use crate::config::client_metrics::Subscriptions;
@@ -100,6 +100,8 @@ pub struct ClusterImage {
     pub topics_version: u64,
     /// The last of those changes. A snapshot lacks them.
     topic_changes: Vector<names::TopicChange>,
+    /// The last incarnation of each deleted partition that was recovered. Nodes may still return with earlier ones.
+    deleted_incarnations: OrdMap<GroupId, Incarnation>,
     next_group: u64,
     next_producer_id: i64,
 }
@@ -152,6 +154,11 @@ impl ClusterImage {
 
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.topics.get(self.names.get(&id)?)
+    }
+
+    /// Whether a recovery had given up this log before its topic was deleted.
+    pub fn was_given_up(&self, group: GroupId, incarnation: Incarnation) -> bool {
+        self.deleted_incarnations.get(&group).is_some_and(|last| incarnation < *last)
     }
 
     /// The topics that were created or changed after `before`. The time is proportional to their number.

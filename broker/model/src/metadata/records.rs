@@ -113,6 +113,10 @@ pub enum ImageRecord {
     Spared {
         items: Vec<SparedItem>,
     },
+    DeletedIncarnation {
+        group: u64,
+        incarnation: u64,
+    },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -190,6 +194,7 @@ impl ClusterImage {
             groups: _,
             topics_version,
             topic_changes: _,
+            deleted_incarnations,
             next_group,
             next_producer_id,
             generation,
@@ -208,6 +213,9 @@ impl ClusterImage {
             secrets_key: secrets_key.clone(),
             are_voters_chosen: *are_voters_chosen,
         };
+        let deleted_incarnations = deleted_incarnations
+            .iter()
+            .map(|(group, incarnation)| ImageRecord::DeletedIncarnation { group: group.0, incarnation: incarnation.0 });
         let brokers = brokers.values().map(|broker| {
             let Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote, absent_after } =
                 Broker::clone(broker);
@@ -280,6 +288,7 @@ impl ClusterImage {
             .chain(moved.iter().map(|(name, &Moved { by, left })| ImageRecord::Moved { name: name.clone(), by, left }))
             .chain(remote.owner.map(|_| ImageRecord::Remote { remote: remote.clone() }))
             .chain(super::spared::records(spared))
+            .chain(deleted_incarnations)
     }
 
     /// Adds one snapshot record to an image being restored.
@@ -358,6 +367,9 @@ impl ClusterImage {
                 self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
             ImageRecord::Spared { items } => self.spared.extend(items),
+            ImageRecord::DeletedIncarnation { group, incarnation } => {
+                self.deleted_incarnations.insert(GroupId(group), Incarnation(incarnation));
+            }
             ImageRecord::Moved { name, by, left } => _ = self.moved.insert(name, Moved { by, left }),
             ImageRecord::Remote { remote } => self.remote = remote,
             ImageRecord::Link { link } => {

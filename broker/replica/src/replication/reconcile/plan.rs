@@ -249,7 +249,8 @@ pub(super) fn is_complete(info: &PartitionInfo) -> bool {
     info.kept_of.is_empty() && !info.is_reassigning()
 }
 
-/// Like [`change_for`], but deletes no records that only a lost line of the metadata may account for.
+/// Like [`change_for`], but deletes no records that a recovery has given up, or that only a lost line of the metadata
+/// may account for.
 fn change_after_recoveries(plan: &Plan, group: GroupId, own: Incarnation, local: &impl Local) -> Change {
     let image = &plan.image;
     let info = image.partition_of_group(group);
@@ -260,7 +261,7 @@ fn change_after_recoveries(plan: &Plan, group: GroupId, own: Incarnation, local:
         |image: &ClusterImage| image.partition_of_group(group).is_some_and(|info| info.recovery.is_closed());
 
     match change_for(info, own, local) {
-        Change::Remove if is_lost_incarnation || is_lost_replica => Change::SetAside,
+        Change::Remove if is_lost_incarnation || is_lost_replica || image.was_given_up(group, own) => Change::SetAside,
         Change::Configure if plan.crosses_recovery() && local.is_fenced(group) => Change::Reopen,
         Change::Configure if is_closed(&plan.before) && !is_closed(image) => Change::Reopen,
         change => change,

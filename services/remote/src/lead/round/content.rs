@@ -124,6 +124,7 @@ fn metadata(image: &ClusterImage) -> Point {
             | ImageRecord::Link { .. }
             | ImageRecord::Moved { .. }
             | ImageRecord::Spared { .. }
+            | ImageRecord::DeletedIncarnation { .. }
             | ImageRecord::Remote { .. } => {}
         }
     }

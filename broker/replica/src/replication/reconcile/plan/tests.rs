@@ -253,3 +253,20 @@ fn a_node_that_was_marked_absent_creates_its_replica_after_it_has_registered() {
     assert_eq!(node.after([Command::MarkAbsent { node_id: 1 }, create()]), (vec![], vec![]));
     assert_eq!(node.after([register(1)]), (vec![], vec![GROUP]));
 }
+
+#[test]
+fn a_log_that_a_recovery_gave_up_outlasts_the_deletion_of_its_topic() {
+    let mut returning = Node::with_replica(2);
+    for command in [returning.recover_from(1), Command::DeleteTopic { id: TOPIC }] {
+        returning.image.apply(command).unwrap();
+    }
+    let mut from_snapshot = ClusterImage::default();
+    returning.image.records().for_each(|record| from_snapshot.restore(record));
+    returning.image = from_snapshot;
+    assert_eq!(returning.after([]).0, [Change::SetAside]);
+
+    let mut kept = Node::with_replica(1);
+    kept.after([kept.recover_from(1)]);
+    kept.logs.insert(GROUP, kept.info().recovery.incarnation);
+    assert_eq!(kept.after([Command::DeleteTopic { id: TOPIC }]).0, [Change::Remove]);
+}
