@@ -273,6 +273,24 @@ fn a_stopped_mirror_of_a_source_without_cuts_makes_the_next_sites_cut_partial() 
 }
 
 #[test]
+fn a_chain_from_a_source_without_cuts_may_split_transactions_at_each_site() {
+    let dirs = [scratch_dir(), scratch_dir()];
+    let (_first_node, first) = source_without_cuts();
+    let (_middle_node, middle) = one_with(in_dir(dirs[0].path()));
+    let (_last_node, last) = one_with(in_dir(dirs[1].path()));
+    first.run("topic create wide -p 2");
+    middle.mirror(&first);
+    last.mirror(&middle);
+    last.await_cut();
+
+    for site in [&middle, &last] {
+        site.says("topic list", "wide");
+        site.says("backup create nightly", "nightly");
+        site.refuses("topic restore wide --as saved", "takes no cuts");
+    }
+}
+
+#[test]
 fn a_backup_of_mirrors_keeps_only_the_positions_that_were_committed_here() {
     let dir = scratch_dir();
     let (_source_node, source) = one_with(crate::links::options());

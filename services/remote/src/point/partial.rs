@@ -36,7 +36,7 @@ pub(crate) enum Split {
          be restored in part, and without the marker that mirrors and compaction need"
     )]
     NoUploads,
-    #[error("its link takes no cuts, so each partition ends wherever its copy was")]
+    #[error("its link or an earlier one takes no cuts, or ignores partitions, so these end at different moments")]
     NoLinkCuts,
 }
 

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_messages::link::Stage;
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange, Topic};
 use thalweg_raft_types::GroupId;
@@ -26,7 +25,7 @@ pub(super) fn assemble(mut draft: Draft, plain: &BTreeSet<GroupId>) -> Point {
         let mut saved = saved_topic(&mut draft, topic);
         if !saved.is_left_out {
             let has_transactions = topic.partitions.iter().any(|info| !plain.contains(&info.group));
-            let by_setting = split_by_setting(&image, topic, &saved);
+            let by_setting = split_by_setting(&draft, topic, &saved);
             saved.may_split = match by_trouble.filter(|_| has_transactions) {
                 Some(Split::Coordinator) => Some(Split::Coordinator),
                 // The restore of one topic ignores what others lack, but not the topic's own setting.
@@ -93,17 +92,12 @@ fn split_by_trouble(draft: &Draft) -> Option<Split> {
     }
 }
 
-fn split_by_setting(image: &ClusterImage, topic: &Topic, saved: &SavedTopic) -> Option<Split> {
-    if let Some(mirror) = &topic.mirror
-        && mirror.stage != Stage::Promoted
-    {
-        let mut without_cuts = image.links.values().filter(|link| !link.has_cuts);
-        if without_cuts.any(|link| image.mirrors(&link.spec.name).any(|(mirrored, _)| mirrored.id == topic.id)) {
-            return Some(Split::NoLinkCuts);
-        }
+fn split_by_setting(draft: &Draft, topic: &Topic, saved: &SavedTopic) -> Option<Split> {
+    if draft.loose.contains(&*topic.name) {
+        return Some(Split::NoLinkCuts);
     }
 
-    let has_transactions = topic.mirror.is_some() || image.topic(TRANSACTIONS_TOPIC).is_some();
+    let has_transactions = topic.mirror.is_some() || draft.image.topic(TRANSACTIONS_TOPIC).is_some();
     (saved.is_partial && has_transactions).then_some(Split::NoUploads)
 }
 

@@ -78,6 +78,8 @@ pub(super) struct Draft {
     pub(super) topics: BTreeMap<String, Coverage>,
     /// Those among them that only tiering keeps in the store.
     pub(super) excluded: BTreeSet<String>,
+    /// The mirrors among them that may have transactions in part.
+    pub(super) loose: BTreeSet<String>,
     pub(super) wanted: BTreeMap<GroupId, Wanted>,
     pub(super) saved: BTreeMap<GroupId, SavedPartition>,
     /// Also those of the coordinators' partitions.

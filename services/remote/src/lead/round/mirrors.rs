@@ -37,7 +37,7 @@ pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft)
     let mut ends = Vec::new();
     for link in image.links.values() {
         if !link.has_cuts {
-            mark_stopped(draft, link);
+            mark_without_cut(draft, link);
         }
         let groups = groups_of(draft, link);
         if groups.is_empty() {
@@ -72,8 +72,9 @@ pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft)
 }
 
 /// A link without cuts holds nothing back, so groups go on beside a stopped partition that may have their results.
-fn mark_stopped(draft: &mut Draft, link: &Link) {
+fn mark_without_cut(draft: &mut Draft, link: &Link) {
     for (topic, mirror) in draft.image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage != Stage::Promoted) {
+        draft.loose.insert(topic.name.to_string());
         for (info, known) in topic.partitions.iter().zip(&mirror.partitions) {
             if let Some(stop) = &known.stop
                 && let Some(wanted) = draft.wanted.get_mut(&info.group)
@@ -122,6 +123,9 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
     let covers = Covers::new(cut, link);
     for (topic, mirror) in mirrors(&image, link) {
         let Some(cover) = covers.of(topic) else { continue };
+        if cover.kind == CutKind::Loose {
+            draft.loose.insert(topic.name.to_string());
+        }
         let is_old = draft.taken_ms - cover.as_of_ms > CUT_AGE_MAX_MS;
 
         for (index, info) in topic.partitions.iter().enumerate() {
