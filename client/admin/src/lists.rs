@@ -6,13 +6,16 @@ use std::mem;
 use thalweg_client::Result;
 use thalweg_protocol::ErrorCode;
 
+/// A quota can also refuse an item on its own, because of earlier requests. The connection waits after each refusal.
+const ATTEMPTS_ALONE_MAX: usize = 10;
+
 /// The size of one request.
 #[derive(Clone, Copy)]
 pub struct Limits {
     pub items_max: usize,
     /// Of all its items together. A heavier item travels alone.
     pub weight_max: usize,
-    /// The codes by which a broker refuses an item only because of the others in its request.
+    /// The codes by which a broker may refuse an item only because of other items.
     pub excess_codes: &'static [ErrorCode],
 }
 
@@ -30,6 +33,8 @@ pub struct Pieces<'a, I, T> {
     /// The positions of each unsent piece's items.
     unsent: VecDeque<Vec<usize>>,
     in_flight: Vec<usize>,
+    /// How often an item was sent on its own, by its position.
+    attempts_alone: BTreeMap<usize, usize>,
     outcomes: BTreeMap<usize, Result<T>>,
 }
 
@@ -54,7 +59,14 @@ impl<'a, I, T> Pieces<'a, I, T> {
                 }
             }
         }
-        Self { items, excess_codes: limits.excess_codes, unsent, in_flight: Vec::new(), outcomes: BTreeMap::new() }
+        Self {
+            items,
+            excess_codes: limits.excess_codes,
+            unsent,
+            in_flight: Vec::new(),
+            attempts_alone: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
+        }
     }
 
     pub fn next_piece(&mut self) -> Option<Vec<&'a I>> {
@@ -81,7 +93,7 @@ impl<'a, I, T> Pieces<'a, I, T> {
         let mut excess = Vec::new();
         for (position, outcome) in piece.into_iter().zip(outcomes) {
             let code = outcome.as_ref().err().and_then(thalweg_client::Error::code);
-            if !is_alone && code.is_some_and(|code| self.excess_codes.contains(&code)) {
+            if code.is_some_and(|code| self.deserves_repetition(position, code, is_alone)) {
                 excess.push(position);
             } else {
                 self.outcomes.insert(position, outcome);
@@ -92,6 +104,18 @@ impl<'a, I, T> Pieces<'a, I, T> {
         for half in excess.chunks(excess.len().div_ceil(2).max(1)).rev() {
             self.unsent.push_front(half.to_vec());
         }
+    }
+
+    fn deserves_repetition(&mut self, position: usize, code: ErrorCode, was_alone: bool) -> bool {
+        if !self.excess_codes.contains(&code) {
+            return false;
+        }
+        if !was_alone {
+            return true;
+        }
+        let attempts = self.attempts_alone.entry(position).or_default();
+        *attempts += 1;
+        code == ErrorCode::ThrottlingQuotaExceeded && *attempts < ATTEMPTS_ALONE_MAX
     }
 
     /// In the order of the items.
@@ -134,7 +158,7 @@ mod tests {
     use thalweg_client::{Error, Result, check};
     use thalweg_protocol::ErrorCode;
 
-    use super::{Limits, Pieces};
+    use super::{ATTEMPTS_ALONE_MAX, Limits, Pieces};
 
     fn values(outcomes: Vec<Result<usize>>) -> Vec<Option<usize>> {
         outcomes.into_iter().map(Result::ok).collect()
@@ -163,6 +187,18 @@ mod tests {
             Ok(piece.iter().map(answer).collect())
         });
         assert_eq!(values(outcomes), [Some(4), None, Some(5), Some(6), Some(3)]);
+    }
+
+    #[test]
+    fn a_quota_that_never_has_room_ends_the_attempts() {
+        let limits = Limits { excess_codes: &[ErrorCode::ThrottlingQuotaExceeded], ..Limits::of_items(10) };
+        let mut requests = 0;
+        let outcomes = Pieces::new(&[1_usize], limits).send_with(|_| {
+            requests += 1;
+            Ok(vec![check("", ErrorCode::ThrottlingQuotaExceeded.code()).map(|()| 1)])
+        });
+        assert_eq!(values(outcomes), [None]);
+        assert_eq!(requests, ATTEMPTS_ALONE_MAX);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use thalweg_client::coordinator::Key;
 use thalweg_client::security::Security;
 use thalweg_client::{Cluster, Connector, text};
 use thalweg_protocol::messages::{InitProducerIdRequest, TransactionalId};
-use thalweg_testkit::Options;
+use thalweg_testkit::{Broker, Options};
 
 use crate::support::{Cost, Operator, Outcome, PATIENCE, Relayed, assert_says};
 
@@ -186,6 +186,16 @@ fn a_list_beyond_the_limits_of_one_request_is_sent_in_pieces() {
     let lag: Value = serde_json::from_str(&run("group lag --json")).unwrap();
     let committed = lag["groups"].as_array().unwrap().iter().filter(|group| group["partitions"][0]["committed"] == 0);
     assert_eq!(committed.count(), 600);
+}
+
+#[test]
+fn topics_beyond_the_quota_of_mutations_wait_for_it() {
+    let broker = Broker::start(Options::default().property("controller.quota.window.num", 1));
+    let operator = Operator::new(Some(broker.bootstrap()));
+    operator.run("quota set --user * --mutations 60").ok();
+
+    let file = json!({"topics": each("topic", &json!({}))});
+    assert_eq!(length_of(&operator.pipe(file.to_string(), "apply - --json").ok(), "changes"), ITEMS);
 }
 
 #[test]
