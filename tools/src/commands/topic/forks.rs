@@ -6,8 +6,8 @@ use thalweg_text::time::format_ms;
 use crate::cluster::Cluster;
 use crate::output::Table;
 
-/// The forks of each topic, oldest first within each partition. A topic has none if the broker lacks the request, or the
-/// user may not describe the cluster.
+/// The forks of each topic, oldest first within each partition. A topic has none if the broker lacks the request, or
+/// the user may not describe the cluster.
 pub(crate) fn forks_of(cluster: &mut Cluster, topics: &[&str]) -> Vec<Vec<PartitionFork>> {
     let requests: Vec<_> = topics.iter().map(|topic| AdminRequest::Forks { topic: (*topic).to_owned() }).collect();
     let forks = cluster.admin_all(&requests).into_iter().map(|reply| match reply {

@@ -24,8 +24,8 @@ use crate::commands::apply::file::topics::Topic;
 use crate::commands::config::{Alteration, Change, Resource, keys};
 use crate::failure::Failure;
 
-/// The weight is in partitions. A broker refuses the topics beyond the client's quota (KIP-599), and the connection then
-/// waits until the quota has room again.
+/// The weight is in partitions. A broker refuses the topics beyond the client's quota (KIP-599), and the connection
+/// then waits until the quota has room again.
 const LIMITS: Limits = Limits { items_max: 100, weight_max: 2000, excess_codes: &[ErrorCode::ThrottlingQuotaExceeded] };
 /// Asks for the broker's default (KIP-464).
 const DEFAULT: i16 = -1;
@@ -56,8 +56,8 @@ pub(super) enum UpdateKind {
 }
 
 impl Mode {
-    /// A validation ignores a missing right. A user who may only read can look for a drift, and the file's own rules may
-    /// give the right.
+    /// A validation ignores a missing right. A user who may only read can look for a drift, and the file's own rules
+    /// may give the right.
     pub(super) fn excuse(self, outcome: Result<()>) -> Result<()> {
         let code = outcome.as_ref().err().and_then(Failure::code);
         let is_denial = matches!(code, Some(ErrorCode::TopicAuthorizationFailed | ErrorCode::GroupAuthorizationFailed));
