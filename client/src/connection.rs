@@ -11,6 +11,7 @@ use bytes::Bytes;
 use thalweg_messages::admin::{self, AdminReply, AdminRequest};
 use thalweg_protocol::{Request, StrBytes};
 
+use crate::driver::ResponseMemory;
 use crate::error::{Error, Result};
 use crate::security::{Security, Step, nonce, renewal_time};
 use crate::{Transport, Versions, frame};
@@ -28,12 +29,14 @@ pub struct Connector {
     pub software: &'static str,
     pub client_id: StrBytes,
     pub security: Security,
+    /// Limits the large responses of async connections.
+    pub response_memory: Option<ResponseMemory>,
 }
 
 impl Connector {
     /// The program's name is also its client id.
     pub const fn new(software: &'static str, security: Security) -> Self {
-        Self { software, client_id: StrBytes::from_static_str(software), security }
+        Self { software, client_id: StrBytes::from_static_str(software), security, response_memory: None }
     }
 
     /// Connects to `host:port` and authenticates. `timeout` also limits every later read and write.

@@ -25,7 +25,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_client::driver::{BoxFuture, Client, Dial, Peer, Stream};
+use thalweg_client::driver::{BoxFuture, Client, Dial, Peer, ResponseMemory, Stream};
 use thalweg_client::security::Security;
 use thalweg_client::{Connector, Error};
 use thalweg_model::CoreId;
@@ -47,6 +47,9 @@ pub const PROXY: &str = "proxy";
 
 /// The limit on opening a connection, and on each response.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The large responses that the services read for their users, such as the descriptions of groups.
+const USERS_RESPONSES_BYTES: usize = 64 << 20;
 
 /// Binds a service's ports before the node records its run, so that a taken port ends the process first.
 pub type Prepare = fn(&Config) -> Result<Start, String>;
@@ -79,12 +82,14 @@ pub struct Broker {
     openings: mpsc::Sender<Opening>,
     /// A queue for each core.
     jobs: Arc<[mpsc::UnboundedSender<Job>]>,
+    users_responses: ResponseMemory,
 }
 
 impl Broker {
     /// For the broker, which serves the openings and the jobs once the node is ready.
     pub fn new(host: Arc<dyn Host>, openings: mpsc::Sender<Opening>, jobs: Arc<[mpsc::UnboundedSender<Job>]>) -> Self {
-        Self { node: host.config().node_id.0, host, openings, jobs }
+        let users_responses = ResponseMemory::new(USERS_RESPONSES_BYTES);
+        Self { node: host.config().node_id.0, host, openings, jobs, users_responses }
     }
 
     pub const fn node(&self) -> i32 {
@@ -123,14 +128,25 @@ impl Broker {
     /// A client for the service's own data. No access rule or quota applies to it.
     pub fn own_client(&self, service: &'static str, timeout: Duration) -> Client {
         let caller = Caller { principal: Principal::service(service), address: (Ipv4Addr::LOCALHOST, 0).into() };
-        self.client_with(service, caller, timeout)
+        self.connect(service, caller, timeout, None)
     }
 
     /// Like [`Self::client`], with another limit on opening a connection and on each response.
     pub fn client_with(&self, service: &'static str, caller: Caller, timeout: Duration) -> Client {
+        self.connect(service, caller, timeout, Some(self.users_responses.clone()))
+    }
+
+    fn connect(
+        &self,
+        service: &'static str,
+        caller: Caller,
+        timeout: Duration,
+        response_memory: Option<ResponseMemory>,
+    ) -> Client {
         let here = Peer { node: Some(self.node), address: format!("node {}", self.node) };
         let dial = InProcess { broker: self.clone(), service, caller };
-        Client::over(Box::new(dial), Connector::new(service, Security::default()), vec![here], timeout)
+        let connector = Connector { response_memory, ..Connector::new(service, Security::default()) };
+        Client::over(Box::new(dial), connector, vec![here], timeout)
     }
 }
 

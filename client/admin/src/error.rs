@@ -13,6 +13,10 @@ pub enum Error {
     Refused { code: ErrorCode, message: String },
     #[error("the coordinator's response omits group `{group}`")]
     GroupOmitted { group: String },
+    #[error(
+        "cannot describe group `{group}`: the assignments name more than {names_max} topics, so describe fewer groups"
+    )]
+    TooManyAssigned { group: String, names_max: usize },
     /// `known` has the topics that the user may see.
     #[error("there is no topic `{topic}`")]
     UnknownTopic { topic: String, known: Vec<String> },

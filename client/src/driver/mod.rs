@@ -10,6 +10,7 @@ mod dial;
 mod pipeline;
 mod producer;
 mod receipts;
+mod response_memory;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,7 @@ pub use self::consumer::Consumer;
 pub use self::dial::{Dial, Peer, Sockets, Stream};
 pub use self::producer::Producer;
 pub use self::receipts::{Delivered, Delivery};
+pub use self::response_memory::ResponseMemory;
 
 /// The body of an `async fn` is compiled in each crate that awaits it. A function that returns this is compiled once.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

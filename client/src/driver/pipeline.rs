@@ -13,7 +13,7 @@ use thalweg_protocol::Request;
 use thalweg_protocol::messages::ApiKey;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep_until, timeout_at};
+use tokio::time::{sleep_until, timeout, timeout_at};
 
 use super::{Stream, lock};
 use crate::frame::{self, PREFIX_BYTES, RESPONSE_SIZE_MAX_BYTES};
@@ -256,14 +256,29 @@ impl Reader<'_> {
     async fn frame(&mut self, wait: Duration, size_max_bytes: usize) -> io::Result<Option<Bytes>> {
         let prefix = self.read(PREFIX_BYTES, wait).await?;
         let size = frame::size(prefix.try_into().map_err(|_| frame::not_kafka())?, size_max_bytes)?;
-        if size <= READ_BYTES || self.is_admitted(size).await {
+        if size <= READ_BYTES {
             return Ok(Some(self.read(size, Duration::ZERO).await?.into()));
+        }
+        if self.is_admitted(size).await {
+            return self.large_frame(size).await.map(Some);
         }
 
         for start in (0..size).step_by(READ_BYTES) {
             self.read(READ_BYTES.min(size - start), Duration::ZERO).await?;
         }
         Ok(None)
+    }
+
+    async fn large_frame(&mut self, size: usize) -> io::Result<Bytes> {
+        let line = self.line;
+        let is_fetch = self.oldest.as_ref().is_some_and(|oldest| oldest.api_key == ApiKey::Fetch as i16);
+        let Some(memory) = line.connector.response_memory.as_ref().filter(|_| !is_fetch) else {
+            return Ok(self.read(size, Duration::ZERO).await?.into());
+        };
+
+        let full = |_| io::Error::new(ErrorKind::OutOfMemory, "other large responses have taken all memory for them");
+        let share = timeout(line.timeout, memory.take(size)).await.map_err(full)?;
+        Ok(share.cover(self.read(size, Duration::ZERO).await?))
     }
 
     async fn is_admitted(&mut self, size_bytes: usize) -> bool {

@@ -11,8 +11,8 @@ use thalweg_protocol::{Encodable, HeaderVersion, encode_response};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::task::JoinHandle;
 
-use super::Connection;
 use super::pipeline::IN_FLIGHT_MAX;
+use super::{Connection, ResponseMemory};
 use crate::security::Security;
 use crate::{Connector, Error, Result};
 
@@ -22,8 +22,13 @@ struct Peer(DuplexStream);
 
 impl Peer {
     async fn open(timeout: Duration) -> (Self, Connection) {
+        Self::open_within(timeout, None).await
+    }
+
+    async fn open_within(timeout: Duration, response_memory: Option<ResponseMemory>) -> (Self, Connection) {
         let (ours, theirs) = tokio::io::duplex(1 << 20);
-        let (mut peer, connector) = (Self(theirs), Connector::new("test", Security::default()));
+        let mut peer = Self(theirs);
+        let connector = Connector { response_memory, ..Connector::new("test", Security::default()) };
         let greeting = async {
             let heartbeat = ApiVersion::default().with_api_key(ApiKey::Heartbeat as i16).with_max_version(4);
             let request = peer.request().await;
@@ -100,4 +105,27 @@ async fn silence_is_a_timeout_but_not_during_a_throttle_time() {
     first.await.unwrap().unwrap();
     assert!(matches!(second.await.unwrap(), Err(Error::NoResponse { .. })));
     assert_eq!(connection.throttled_for(), Duration::ZERO, "the throttle time ended before the timeout");
+}
+
+#[tokio::test]
+async fn a_large_response_is_not_read_while_another_holds_the_budget() {
+    let memory = ResponseMemory::new(150_000);
+    let large = HeartbeatResponse::default().with_unknown_tagged_field(0, vec![0; 100_000].into());
+    let call = async |timeout| {
+        let (mut peer, connection) = Peer::open_within(timeout, Some(memory.clone())).await;
+        let responding = async {
+            let request = peer.request().await;
+            peer.respond(request, &large).await;
+        };
+        let request = HeartbeatRequest::default();
+        let (response, ()) = tokio::join!(connection.call(&request), responding);
+        response
+    };
+
+    let held = call(TIMEOUT).await.unwrap();
+    let error = call(Duration::from_secs(1)).await.unwrap_err();
+    assert!(error.is_retriable() && error.to_string().contains("other large responses"), "{error}");
+
+    drop(held);
+    assert_eq!(call(TIMEOUT).await.unwrap(), large);
 }

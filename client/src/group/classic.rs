@@ -22,7 +22,8 @@ impl Membership {
             joined = self.send_join(assignors)?;
         }
         self.check(joined.error_code, None)?;
-        self.member_id = joined.member_id.clone();
+        // A slice would keep the whole response, with all members' subscriptions.
+        self.member_id = crate::text(&joined.member_id);
         self.epoch = Some(joined.generation_id);
         self.assigned_from = None;
         let assignments = if joined.leader == joined.member_id { self.assign(&joined)? } else { Vec::new() };

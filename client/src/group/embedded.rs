@@ -19,15 +19,25 @@ const VERSION: i16 = 1;
 /// The topic names that a member decodes in one response. A name takes 2 bytes on the wire, and about 100 in memory.
 pub(super) const NAMES_MAX: usize = 200_000;
 
-/// Counts the names in one response. Beyond [`NAMES_MAX`], decoding fails as for damaged bytes.
-#[derive(Default)]
-pub(super) struct Names {
+/// Counts the topic names that are decoded together. Beyond its limit, decoding fails as for damaged bytes.
+pub struct Names {
     count: Cell<usize>,
+    count_max: usize,
+}
+
+impl Default for Names {
+    fn default() -> Self {
+        Self::up_to(NAMES_MAX)
+    }
 }
 
 impl Names {
-    pub(super) fn are_too_many(&self) -> bool {
-        self.count.get() > NAMES_MAX
+    pub const fn up_to(count_max: usize) -> Self {
+        Self { count: Cell::new(0), count_max }
+    }
+
+    pub const fn are_too_many(&self) -> bool {
+        self.count.get() > self.count_max
     }
 
     fn decode(&self, bytes: &mut &[u8]) -> Option<String> {
@@ -67,17 +77,12 @@ pub(super) fn decode_user_data(bytes: &[u8]) -> Option<&[u8]> {
 }
 
 /// The topics of a subscription. `None` if the bytes are damaged.
-pub fn decode_subscribed_topics(bytes: &[u8]) -> Option<Vec<String>> {
-    array(&mut bytes.get(size_of::<i16>()..)?, string)
+pub fn decode_subscribed_topics(bytes: &[u8], names: &Names) -> Option<Vec<String>> {
+    array(&mut bytes.get(size_of::<i16>()..)?, |bytes| names.decode(bytes))
 }
 
-/// `None` if the bytes are damaged, or name more than 200 000 topics. A member that the leader has left out
-/// receives no bytes.
-pub fn decode_assignment(bytes: &[u8]) -> Option<Partitions> {
-    decode_assignment_within(bytes, &Names::default())
-}
-
-pub(super) fn decode_assignment_within(bytes: &[u8], names: &Names) -> Option<Partitions> {
+/// `None` if the bytes are damaged. A member that the leader has left out receives no bytes.
+pub fn decode_assignment(bytes: &[u8], names: &Names) -> Option<Partitions> {
     if bytes.is_empty() { Some(Partitions::new()) } else { partitions(bytes.get(size_of::<i16>()..)?, names) }
 }
 
@@ -113,6 +118,7 @@ mod tests {
     #[test]
     fn an_array_that_is_longer_than_its_bytes_is_rejected() {
         let bytes = b"\x00\x01\x7f\xff\xff\xff\x00\x01t";
-        assert!(decode_subscription(bytes, &Names::default()).is_none() && decode_assignment(bytes).is_none());
+        let names = Names::default();
+        assert!(decode_subscription(bytes, &names).is_none() && decode_assignment(bytes, &names).is_none());
     }
 }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 pub use self::assignor::{Assignor, Partitions, Subscription};
 pub use self::commits::Commit;
-pub use self::embedded::{decode_assignment, decode_subscribed_topics};
+pub use self::embedded::{Names, decode_assignment, decode_subscribed_topics};
 use self::membership::Membership;
 pub use self::participant::{Joined, Participant};
 use crate::consumer::Place;

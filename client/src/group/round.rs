@@ -51,7 +51,7 @@ pub(super) fn sync_request(
 
 pub(super) fn assigned(synced: &SyncGroupResponse) -> Result<Partitions> {
     let names = Names::default();
-    let partitions = embedded::decode_assignment_within(&synced.assignment, &names);
+    let partitions = embedded::decode_assignment(&synced.assignment, &names);
     if names.are_too_many() {
         return Err(Error::decode(SyncGroupRequest::KEY, format!("the assignment has more than {NAMES_MAX} topics")));
     }

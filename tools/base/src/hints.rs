@@ -14,7 +14,8 @@ impl From<Error> for Failure {
         match error {
             Error::Client(error) => error.into(),
             Error::Refused { code, .. } => plain.with_code(code),
-            Error::GroupOmitted { .. } | Error::NotListed { .. } => plain,
+            Error::GroupOmitted { .. }
+            | Error::TooManyAssigned { .. } | Error::NotListed { .. } => plain,
             Error::UnknownTopic { topic, known } => missing().hint(match suggestion(&topic, known.iter().map(String::as_str)) {
                 Some(guess) => format!("{guess} Create it with: thalweg topic create {topic}"),
                 None => format!("`thalweg topic list` shows all topics; create it with: thalweg topic create {topic}"),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::Serialize;
-use thalweg_client::group::{decode_assignment, decode_subscribed_topics};
+use thalweg_client::group::{Names, decode_assignment, decode_subscribed_topics};
 use thalweg_client::{Brokers, check_with_message, text};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::consumer_group_describe_response::DescribedGroup as ConsumerGroup;
@@ -14,11 +14,14 @@ use thalweg_protocol::messages::{
 };
 
 use super::{CLASSIC, Listed, SHARE, answer_of, ids};
-use crate::Result;
 use crate::coordinators::{ListRequest, ask};
+use crate::{Error, Result};
 
 const CONSUMER: &str = "Consumer";
 const STREAMS: &str = "Streams";
+
+/// The topic names in the assignments of the classic groups that are described together. Each takes about 100 bytes.
+const ASSIGNED_NAMES_MAX: usize = 1_000_000;
 
 /// A group as its coordinator describes it.
 #[derive(Debug, Serialize)]
@@ -68,8 +71,9 @@ pub async fn describe(brokers: &mut impl Brokers, groups: &[&Listed]) -> Vec<Res
     let shares = ask::<ShareGroupDescribeRequest>(brokers, &names_of(groups, SHARE)).await;
     let applications = ask::<StreamsGroupDescribeRequest>(brokers, &names_of(groups, STREAMS)).await;
 
+    let names = MemberNames { assigned: Names::up_to(ASSIGNED_NAMES_MAX), subscribed: Names::default() };
     let described = groups.iter().map(|listed| match listed.kind.as_str() {
-        CLASSIC => answer_of(&classics, &listed.group).map(|group| classic(listed, group)),
+        CLASSIC => answer_of(&classics, &listed.group).and_then(|group| classic(listed, group, &names)),
         CONSUMER => answer_of(&consumers, &listed.group).map(|group| consumer(listed, group)),
         SHARE => answer_of(&shares, &listed.group).map(|group| share(listed, group)),
         STREAMS => answer_of(&applications, &listed.group).map(|group| streams(listed, group)),
@@ -125,7 +129,13 @@ fn base(listed: &Listed, state: &StrBytes) -> Described {
     }
 }
 
-fn classic(listed: &Listed, group: &ClassicGroup) -> Described {
+/// Limits what is decoded from the bytes that members have written. Further subscriptions are unknown.
+struct MemberNames {
+    assigned: Names,
+    subscribed: Names,
+}
+
+fn classic(listed: &Listed, group: &ClassicGroup, names: &MemberNames) -> Result<Described> {
     let consumers = group.protocol_type.as_str() == "consumer";
     let members = group.members.iter().map(|member| Member {
         member: member.member_id.to_string(),
@@ -133,14 +143,16 @@ fn classic(listed: &Listed, group: &ClassicGroup) -> Described {
         client_id: member.client_id.to_string(),
         host: member.client_host.to_string(),
         epoch: None,
-        assigned: if consumers { read_assignment(&member.member_assignment) } else { Vec::new() },
-        subscribed: if consumers { decode_subscribed_topics(&member.member_metadata) } else { None },
+        assigned: if consumers { read_assignment(&member.member_assignment, &names.assigned) } else { Vec::new() },
+        subscribed: if consumers { decode_subscribed_topics(&member.member_metadata, &names.subscribed) } else { None },
     });
-    Described {
-        assignor: (!group.protocol_data.is_empty()).then(|| group.protocol_data.to_string()),
-        members: members.collect(),
-        ..base(listed, &group.group_state)
+    let members = members.collect();
+    if names.assigned.are_too_many() {
+        return Err(Error::TooManyAssigned { group: listed.group.clone(), names_max: ASSIGNED_NAMES_MAX });
     }
+
+    let assignor = (!group.protocol_data.is_empty()).then(|| group.protocol_data.to_string());
+    Ok(Described { assignor, members, ..base(listed, &group.group_state) })
 }
 
 fn consumer(listed: &Listed, group: &ConsumerGroup) -> Described {
@@ -232,23 +244,24 @@ fn assigned<'a>(topics: impl Iterator<Item = (&'a str, &'a Vec<i32>)>) -> Vec<As
 }
 
 /// The members of a classic group write these bytes, and the broker does not check them. Damaged ones assign nothing.
-fn read_assignment(bytes: &Bytes) -> Vec<Assigned> {
-    assigned(decode_assignment(bytes).unwrap_or_default().iter().map(|(topic, indexes)| (topic.as_str(), indexes)))
+fn read_assignment(bytes: &Bytes, names: &Names) -> Vec<Assigned> {
+    let partitions = decode_assignment(bytes, names).unwrap_or_default();
+    assigned(partitions.iter().map(|(topic, indexes)| (topic.as_str(), indexes)))
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
 
-    use super::{Assigned, read_assignment};
+    use super::{Assigned, Names, read_assignment};
 
     #[test]
     fn an_assignment_is_read_and_damaged_bytes_assign_nothing() {
         let bytes = b"\0\x01\0\0\0\x01\0\x01t\0\0\0\x02\0\0\0\x03\0\0\0\x01\xff\xff\xff\xff";
         let assigned = [Assigned { topic: "t".to_owned(), partitions: vec![1, 3] }];
-        assert_eq!(read_assignment(&Bytes::from_static(bytes)), assigned);
+        assert_eq!(read_assignment(&Bytes::from_static(bytes), &Names::default()), assigned);
         for bytes in [&b""[..], b"\0", b"\0\0\x7f\xff\xff\xff", b"\0\x01\0\0\0\x01\0\x01t"] {
-            assert_eq!(read_assignment(&Bytes::copy_from_slice(bytes)), [], "{bytes:?}");
+            assert_eq!(read_assignment(&Bytes::copy_from_slice(bytes), &Names::default()), [], "{bytes:?}");
         }
     }
 }
