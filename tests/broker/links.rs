@@ -6,6 +6,7 @@ pub mod commits;
 mod failover;
 mod flink;
 mod follow;
+pub mod forks;
 mod kafka;
 mod losses;
 mod moved;

@@ -8,6 +8,7 @@ use thalweg_testkit::{ObjectStore, Server, StoreFault, have, scratch_dir};
 use super::*;
 use crate::jvm::{Jars, Jvm};
 use crate::links::commits::{commit_of, is_confirmed};
+use crate::links::forks::{await_later_epochs, end_of, last_epoch, stored};
 use crate::links::site::transact;
 use crate::suite::{self, Expected};
 use crate::toolchain::{JAVA, MAVEN, maven};
@@ -82,6 +83,31 @@ fn only_the_commits_of_a_restored_cut_can_be_repeated() {
     let (_node, site) = one_with(in_dir(dir.path()));
     site.run("cluster restore");
     assert_eq!([&saved, &split, &open].map(|commit| is_confirmed(&site, commit)), [true, false, false]);
+}
+
+#[test]
+fn a_reader_of_an_earlier_restore_skips_no_record() {
+    let dir = scratch_dir();
+    let (_node, site) = one_with(in_dir(dir.path()));
+    let restore = |backup: &str| {
+        site.run("topic delete orders");
+        site.run(&format!("topic restore orders --backup {backup}"));
+    };
+    site.run("topic create orders");
+    site.write("orders", &numbers(0..5));
+    site.run("backup create early");
+    site.write("orders", &numbers(5..10));
+    site.run("backup create late");
+    let original = last_epoch(&site);
+
+    restore("early");
+    site.write("orders", &numbers(100..103));
+    let between = last_epoch(&site);
+    await_later_epochs();
+    restore("late");
+
+    assert_eq!([end_of(&site, between), end_of(&site, original), end_of(&site, original + 1)], [0, 10, 10]);
+    assert_eq!([stored(&site, 8, between), stored(&site, 8, original), stored(&site, 12, original + 1)], [0, 8, 10]);
 }
 
 fn table(site: &Site) -> BTreeMap<String, String> {

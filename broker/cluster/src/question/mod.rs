@@ -49,6 +49,8 @@ pub enum Question {
         group: u64,
         open: Vec<OpenTransaction>,
     },
+    /// Get the highest offsets that consumers may commit in partitions that the receiver leads. Requires cluster level 7.
+    CommitLimits(Vec<DoubtfulCommit>),
     Share(ShareQuestion),
     /// Set a group's offsets and fence its members. Sent to its coordinator, with the version of the sender's image.
     /// Requires cluster level 7.
@@ -120,6 +122,8 @@ pub enum Reply {
     Codes(Vec<i16>),
     /// In request order; null for a producer that the coordinator does not know.
     Transactions(Vec<Option<TransactionStatus>>),
+    /// In request order; null for a partition that the node does not lead, or whose fork it does not know yet.
+    CommitLimits(Vec<Option<i64>>),
     Share(ShareReply),
     /// In request order; null for a group without a local replica.
     Ends(Vec<Option<LogEnd>>),
@@ -131,6 +135,16 @@ pub enum Reply {
     Done,
     /// The reason for the refusal.
     Refused(String),
+}
+
+/// A commit whose position may belong to a history that a fork has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DoubtfulCommit {
+    pub group: u64,
+    /// The number of the partition's last fork.
+    pub fork: u64,
+    /// The commit's leader epoch. Without one, the limit is the high watermark.
+    pub epoch: Option<i32>,
 }
 
 /// A partition and its intended leader.
@@ -156,6 +170,7 @@ impl Question {
             | Self::Vouch(_)
             | Self::Mark(_)
             | Self::Transactions { .. }
+            | Self::CommitLimits(_)
             | Self::Share(_)
             | Self::ResetGroup { .. }
             | Self::Elect(_)

@@ -16,7 +16,7 @@ use super::shard::GroupShard;
 use super::timers::{GroupTimer, TimerKey};
 
 /// The default of `max.poll.interval.ms`. A consumer notices its removal at its next poll.
-const FENCED_MS: i32 = 300_000;
+pub const FENCED_MS: i32 = 300_000;
 
 /// Selects topics by name.
 pub(crate) type TopicFilter<'a> = &'a dyn Fn(&str) -> bool;

@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use thalweg_model::metadata::{ClusterImage, Fork, ForkNumber, Forks};
+use thalweg_model::metadata::{ClusterImage, ForkNumber, Forks};
 use thalweg_protocol::{LeaderEpoch, PartitionIndex, StrBytes};
 
 use super::append::{Change, Completion, Transaction};
@@ -234,7 +234,8 @@ impl CommittedOffset {
 }
 
 impl Context {
-    /// Lowers an offset that is being committed, if its leader epoch shows that it belongs to another history.
+    /// Lowers an offset that is being committed, if its leader epoch shows that it belongs to another history. This
+    /// needs no partition's leader. The request's handler asks that one about the epochs that only the log can tell.
     ///
     /// A member has fetched its positions after the last fence, unless that was recent. Some clients repeat the epoch
     /// that they fetched with every commit, and must not stay at the fork for good.
@@ -252,11 +253,6 @@ impl Context {
             *value = value.limited_to(end.0);
         }
     }
-}
-
-/// A partition's [`Forks::own`].
-pub fn own_forks<'a>(image: &'a ClusterImage, topic: &str, partition: i32) -> impl Iterator<Item = &'a Fork> + use<'a> {
-    forks_of(image, topic, partition).into_iter().flat_map(Forks::own)
 }
 
 fn forks_of<'a>(image: &'a ClusterImage, topic: &str, partition: i32) -> Option<&'a Forks> {

@@ -49,7 +49,7 @@ pub use caller::Caller;
 pub use consumer::{Assignor, ConsumerConfig, MigrationPolicy, RegexMatches, RegexSearch};
 pub use context::GroupConfig;
 pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat, replies};
-pub use forks::own_forks;
+pub use fence::FENCED_MS;
 pub use links::each_staged;
 pub use offsets::fetch::OffsetCursor;
 pub use offsets::reset::{GroupReset, TopicReset};

@@ -13,12 +13,18 @@ use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft_types::{GroupId, Term};
 use uuid::Uuid;
 
-use super::{ClusterImage, ClusterLevel, Command, LinkChange, Outcome, PartitionInfo, Rejection, RemoteCommand, Topic};
+use super::{
+    ClusterImage, ClusterLevel, Command, LinkChange, Origin, Outcome, PartitionInfo, Rejection, RemoteCommand, Topic,
+};
 
 /// A partition's two oldest forks merge when it has more than this many.
 const FORKS_PER_PARTITION_MAX: usize = 8;
 /// The other history may have held this many elections that no reachable node knows of.
 const TERMS_SKIPPED: u64 = 10_000;
+/// Epochs that are closer than this are taken to differ by elections, and others by a fork.
+const ELECTIONS_MAX: u64 = TERMS_SKIPPED / 2;
+/// A restored log begins this far above its [`Origin::epoch`], also where no fork is recorded.
+const RESTORED_EPOCH_MARGIN: i32 = 1000;
 /// From this term on a fork skips none, because leader epochs have 31 bits.
 const SKIPPING_TERM_MAX: u64 = 1 << 30;
 /// 2026-01-01, in seconds.
@@ -79,6 +85,8 @@ pub struct Fork {
     pub kept_end: KafkaOffset,
     /// No leader of the new history has a lower epoch, and none of the other history has reached it.
     pub epoch: LeaderEpoch,
+    /// The highest epoch that was known before the fork, among the partitions that forked together.
+    pub known_epoch: LeaderEpoch,
     pub cause: ForkCause,
     pub date: TimestampMs,
 }
@@ -91,25 +99,27 @@ struct ForkRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kept_end: Option<i64>,
     epoch: i32,
+    known_epoch: i32,
     cause: ForkCause,
     date_ms: i64,
 }
 
 impl From<Fork> for ForkRecord {
-    fn from(Fork { number, offset, kept_end, epoch, cause, date }: Fork) -> Self {
+    fn from(Fork { number, offset, kept_end, epoch, known_epoch, cause, date }: Fork) -> Self {
         let kept_end = (kept_end != offset).then_some(kept_end.0);
-        Self { number, offset: offset.0, kept_end, epoch: epoch.0, cause, date_ms: date.0 }
+        Self { number, offset: offset.0, kept_end, epoch: epoch.0, known_epoch: known_epoch.0, cause, date_ms: date.0 }
     }
 }
 
 impl From<ForkRecord> for Fork {
-    fn from(ForkRecord { number, offset, kept_end, epoch, cause, date_ms }: ForkRecord) -> Self {
+    fn from(ForkRecord { number, offset, kept_end, epoch, known_epoch, cause, date_ms }: ForkRecord) -> Self {
         let kept_end = KafkaOffset(kept_end.unwrap_or(offset));
         Self {
             number,
             offset: KafkaOffset(offset),
             kept_end,
             epoch: LeaderEpoch(epoch),
+            known_epoch: LeaderEpoch(known_epoch),
             cause,
             date: TimestampMs(date_ms),
         }
@@ -145,8 +155,8 @@ impl Forks {
     }
 
     /// The forks since the partition last became a mirror, newest first. A mirror's records keep their source's epochs,
-    /// which can be below those of its forks, and a valid position can lie beyond its end.
-    pub fn own(&self) -> impl Iterator<Item = &Fork> {
+    /// which can be below those of its forks.
+    fn own(&self) -> impl Iterator<Item = &Fork> {
         self.0.iter().rev().take_while(|fork| fork.cause != ForkCause::Failback)
     }
 
@@ -154,6 +164,37 @@ impl Forks {
     /// fork has followed that epoch.
     pub fn offset_after_epoch(&self, epoch: LeaderEpoch) -> Option<KafkaOffset> {
         self.own().filter(|fork| fork.epoch > epoch).map(|fork| fork.offset).min()
+    }
+
+    /// The forks that began a history with higher epochs than this one, oldest first.
+    pub fn above(&self, epoch: LeaderEpoch) -> impl Iterator<Item = &Fork> {
+        self.iter().filter(move |fork| fork.epoch > epoch)
+    }
+
+    /// The offset at which the history of an epoch left the present one, for an epoch that the log lacks. `around` has
+    /// the log's nearest epochs. The result is zero if that offset is unknown, and `None` if no fork shows the epoch to
+    /// be of another history.
+    pub fn offset_of_missing(&self, epoch: LeaderEpoch, around: Range<LeaderEpoch>) -> Option<KafkaOffset> {
+        let next = self.above(epoch).next()?;
+        let is_near = |other: LeaderEpoch| u64::from(other.0.abs_diff(epoch.0)) < ELECTIONS_MAX;
+
+        // A fork of this partition began the epoch's history, and the log has none of its records.
+        let began = self.iter().rfind(|fork| fork.epoch <= epoch);
+        if began.is_some_and(|fork| fork.epoch > around.start && is_near(fork.epoch)) {
+            return self.above(epoch).map(|fork| fork.offset).min();
+        }
+
+        // A restore or a failover knows only the history that it continues. Another one may have left that anywhere.
+        let has_siblings = matches!(next.cause, ForkCause::Restore | ForkCause::Failover)
+            && self.own().any(|fork| fork.number == next.number);
+        let is_continued = is_near(around.start) || is_near(next.known_epoch);
+        // Links ask for the epoch before one of the log's, to learn where that one begins.
+        let asks_for_start = epoch.0 + 1 == around.end.0;
+        if has_siblings && !is_continued && !asks_for_start {
+            return Some(KafkaOffset::ZERO);
+        }
+
+        self.offset_after_epoch(epoch)
     }
 
     /// The offset of a recovery's fork, if the kept log holds `kept` and its last record has `last_epoch`. A log that
@@ -173,6 +214,13 @@ impl Forks {
             second.offset = second.offset.min(first.offset);
             self.0.remove(0);
         }
+    }
+}
+
+impl Origin {
+    /// The term at which the restored logs begin. Their first leaders have the next one.
+    pub fn start_term(&self) -> Term {
+        Term::from(LeaderEpoch(self.epoch.saturating_add(RESTORED_EPOCH_MARGIN)))
     }
 }
 
@@ -346,11 +394,19 @@ impl ClusterImage {
             self.forked.remove(&(info.forks.last_number(), info.group));
             self.forked.insert((number, info.group));
             let offset = fork.shared.unwrap_or(*end);
-            info.forks.push(Fork { number, offset, kept_end: *end, epoch, cause: fork.cause, date });
+            info.forks.push(Fork {
+                number,
+                offset,
+                kept_end: *end,
+                epoch,
+                known_epoch: known,
+                cause: fork.cause,
+                date,
+            });
 
-            // The logs of a restored topic begin above this epoch, and so need no election to reach it.
+            // The first leader of a restored log gets exactly this epoch, so a later restore's lies above it.
             if let (ForkCause::Restore, Some(origin)) = (fork.cause, &mut topic.origin) {
-                Arc::make_mut(origin).epoch = epoch.0;
+                Arc::make_mut(origin).epoch = known.0.max(epoch.0 - RESTORED_EPOCH_MARGIN - 1);
             }
         }
         Ok(())
@@ -398,7 +454,6 @@ fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork>
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
-    use crate::metadata::Origin;
 
     const ID: Uuid = Uuid::from_u128(1);
     const FIRST: PartitionIndex = PartitionIndex(0);
@@ -496,6 +551,60 @@ mod tests {
         assert_eq!((fork.offset.0, fork.kept_end.0), (5, 10));
     }
 
+    /// Each fork has its cause, its offset, the known epoch before it, and its first epoch.
+    fn forks(all: &[(ForkCause, i64, i32, i32)]) -> Forks {
+        let mut forks = Forks::default();
+        for (number, (cause, offset, known_epoch, epoch)) in (1..).zip(all.iter().copied()) {
+            forks.push(
+                ForkRecord {
+                    number: ForkNumber(number),
+                    offset,
+                    kept_end: None,
+                    epoch,
+                    known_epoch,
+                    cause,
+                    date_ms: 0,
+                }
+                .into(),
+            );
+        }
+        forks
+    }
+
+    #[test]
+    fn a_missing_epoch_is_valid_up_to_where_its_history_left() {
+        use ForkCause::{Failback, Failover, Recovery, Restore};
+
+        let healthy = forks(&[]);
+        let rehearsal = [(Failover, 10, 1000, 500_000), (Failback, 10, 500_001, 510_001)];
+        let followed = forks(&rehearsal);
+        let failed_over = forks(&[rehearsal.as_slice(), &[(Failover, 20, 510_001, 600_000)]].concat());
+        let restored = forks(&[(Restore, 20, 3, 600_000)]);
+        let idle_standby = forks(&[(Failover, 20, 301_000, 600_000)]);
+        let revived = forks(&[(Recovery, 5, 0, 10_000), (Recovery, 5, 3, 20_000)]);
+
+        for (forks, epoch, around, offset, situation) in [
+            (&healthy, 1, 0..2, None, "an election without writes"),
+            (&followed, 500_000, 0..510_001, Some(10), "a rehearsal"),
+            (&followed, 500_001, 0..510_001, Some(10), "an election in it"),
+            (&followed, 1, 0..2, None, "the source's election without writes"),
+            (&followed, 10_000, 0..10_001, None, "the same after its recovery"),
+            (&followed, 510_001, 0..510_002, None, "the mirror's election"),
+            (&failed_over, 500_000, 0..600_000, Some(10), "a rehearsal before a failover"),
+            (&failed_over, 1, 0..600_000, Some(20), "the source after that failover's cut"),
+            (&failed_over, 510_001, 0..600_000, Some(20), "the mirror's leader between the two"),
+            (&restored, 4, 3..600_000, Some(20), "the lost original after the cut"),
+            (&restored, 500_000, 3..600_000, Some(0), "another restore"),
+            (&restored, 599_999, 3..600_000, Some(20), "the start of the restored history"),
+            (&idle_standby, 300_000, 0..600_000, Some(20), "a source that had no writes since its own fork"),
+            (&idle_standby, 500_000, 0..600_000, Some(0), "another standby"),
+            (&revived, 10_000, 3..20_000, Some(5), "a kept log that has missed a fork"),
+        ] {
+            let found = forks.offset_of_missing(LeaderEpoch(epoch), LeaderEpoch(around.start)..LeaderEpoch(around.end));
+            assert_eq!(found, offset.map(KafkaOffset), "{situation}");
+        }
+    }
+
     #[test]
     fn level_6_records_no_forks() {
         let mut image = with_topic(ClusterLevel::IDENTITIES);
@@ -550,7 +659,11 @@ mod tests {
 
             assert_eq!(offsets_after(&image, ForkNumber::NONE), [4, 9]);
             assert_eq!(info(&image).forks.iter().count(), 1);
-            info(&image).forks.last().unwrap().epoch.0
+
+            let epoch = info(&image).forks.last().unwrap().epoch;
+            let origin = image.topic("t").unwrap().origin.as_ref().unwrap();
+            assert_eq!(origin.start_term().next().leader_epoch(), epoch);
+            epoch.0
         };
         assert_eq!([-5, 1_000_000, 1_000_060].map(restore), [10_003, 1_000_000, 1_000_060]);
     }

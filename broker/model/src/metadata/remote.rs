@@ -176,7 +176,8 @@ impl ClusterImage {
             RemoteCommand::CreateTopic { origin, .. } if remote.restoring != Some(origin.seed) => return overtaken(),
             RemoteCommand::CreateTopic { name, id, assignments, configs, origin } => {
                 self.create_topic(name, id, false, assignments, configs)?;
-                self.change_topic(id, |topic| topic.origin = Some(Arc::new(origin)))?;
+                // A repeated command must leave the epoch that the restore's fork has raised.
+                self.change_topic(id, |topic| topic.origin = topic.origin.take().or(Some(Arc::new(origin))))?;
                 self.spare_topic(id);
             }
             RemoteCommand::EndRestore { seed } => remote.restoring = remote.restoring.filter(|it| *it != seed),

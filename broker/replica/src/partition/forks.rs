@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use thalweg_coordinator::transaction::OpenTransaction;
-use thalweg_model::metadata::{Fork, ForkNumber};
+use thalweg_model::metadata::{ForkNumber, Forks};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, ProduceRejection};
 use thalweg_protocol::transaction::EndRequest;
@@ -16,9 +16,7 @@ const DECIDED_BY_LEADER: i8 = -1;
 
 #[derive(Default)]
 pub(super) struct ForkState {
-    pub(super) last: Option<Fork>,
-    /// The own forks that have brought given-up records back. The log's epochs do not show their offsets.
-    pub(super) revivals: Vec<Fork>,
+    pub(super) all: Forks,
     /// The last fork of a transaction coordinator after which this replica has checked its open transactions.
     checked: ForkNumber,
     /// The check in progress covers the transactions that began before this offset.
@@ -37,19 +35,40 @@ pub(crate) struct Doubt {
 impl Partition {
     /// The largest epoch up to `asked`, and the offset up to which a reader of `asked` has this log's records.
     pub fn end_offset_for_epoch(&self, asked: LeaderEpoch) -> (LeaderEpoch, KafkaOffset) {
-        let (epoch, end) = self.log.borrow().end_offset_for_epoch(asked);
-        let later = self.forks.revivals.iter().filter(|fork| epoch < asked && asked < fork.epoch);
-        (epoch, later.map(|fork| fork.offset).fold(end, KafkaOffset::min))
+        let log = self.log.borrow();
+        let (epoch, end) = log.end_offset_for_epoch(asked);
+        if epoch == asked || self.forks.all.above(asked).next().is_none() {
+            return (epoch, end);
+        }
+
+        let above = log.epochs().into_iter().map(|(epoch, _)| epoch).find(|epoch| *epoch > asked);
+        let left_at = above.and_then(|above| self.forks.all.offset_of_missing(asked, epoch..above));
+        // A position before the log's start would make its consumer reset, and perhaps skip records.
+        (epoch, left_at.map_or(end, |offset| offset.max(log.log_start_offset()).min(end)))
+    }
+
+    /// The highest offset that a consumer may commit with this epoch. `None` unless a fork has ended the epoch.
+    pub fn commit_limit(&self, epoch: LeaderEpoch) -> Option<KafkaOffset> {
+        let highest_fork = self.forks.all.above(epoch).map(|fork| fork.offset).max()?;
+        let (_, end) = self.end_offset_for_epoch(epoch);
+
+        // An epoch that goes on after the forks is a source's, whose readers can be ahead of the copy.
+        (KafkaOffset::ZERO..=highest_fork.max(self.log_start_offset())).contains(&end).then_some(end)
+    }
+
+    /// The last fork that this replica knows.
+    pub fn last_fork(&self) -> ForkNumber {
+        self.forks.all.last_number()
     }
 
     /// The first epoch of the partition's history, if this leader's is lower.
     pub(crate) fn epoch_to_reach(&self) -> Option<LeaderEpoch> {
-        self.forks.last.map(|fork| fork.epoch).filter(|epoch| self.leads() && self.leader_epoch() < *epoch)
+        self.forks.all.last().map(|fork| fork.epoch).filter(|epoch| self.leads() && self.leader_epoch() < *epoch)
     }
 
     /// Refuses a producer's batch until the leader has followed the last fork. The producer retries.
     pub(super) fn check_forked(&self, records: &Bytes) -> Result<(), ProduceRejection> {
-        if self.forks.last.is_none() {
+        if self.forks.all.is_empty() {
             return Ok(());
         }
 
@@ -76,7 +95,7 @@ impl Partition {
 
     /// Whether the producer has an open transaction from before the last fork.
     pub(super) fn has_inherited(&self, producer: ProducerId) -> bool {
-        let Some(fork) = self.forks.last else { return false };
+        let Some(fork) = self.forks.all.last() else { return false };
         self.first_offset_of(producer).is_some_and(|first| first < fork.kept_end)
             && !PlantedBug::InheritedTransactions.is_planted()
     }
@@ -127,6 +146,6 @@ impl Partition {
 
     /// Whether a leader may have something to do because of a fork.
     pub(crate) fn may_need_check(&self, coordinators_fork: ForkNumber) -> bool {
-        self.serves() && (self.forks.last.is_some() || self.forks.checked < coordinators_fork)
+        self.serves() && (!self.forks.all.is_empty() || self.forks.checked < coordinators_fork)
     }
 }

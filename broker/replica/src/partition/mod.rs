@@ -218,8 +218,7 @@ impl Partition {
         let restored =
             |origin: &Arc<Origin>| Some((origin.seed, KafkaOffset(*origin.ends.get(self.index() as usize)?)));
         (self.origin, self.is_attached) = (topic.origin.as_ref().and_then(restored), true);
-        self.forks.last = info.forks.last().copied();
-        self.forks.revivals = info.forks.own().filter(|fork| fork.offset < fork.kept_end).copied().collect();
+        self.forks.all.clone_from(&info.forks);
         let mut log_config = self.held_for_link(settings::log_config(&self.config));
         // Cuts read the recent history of the coordinators' logs.
         log_config.compacts_newest = OwnTopic::of(topic).is_none() && log_config.max_compaction_lag_ms < i64::MAX;

@@ -62,7 +62,7 @@ impl Partition {
     /// before `offset`.
     #[inline]
     pub fn divergence(&self, last_fetched: LeaderEpoch, offset: KafkaOffset) -> Option<(LeaderEpoch, KafkaOffset)> {
-        if last_fetched == LeaderEpoch::NONE || PlantedBug::UnnamedForks.is_planted() && self.forks.last.is_some() {
+        if last_fetched == LeaderEpoch::NONE || PlantedBug::UnnamedForks.is_planted() && !self.forks.all.is_empty() {
             return None;
         }
         let (epoch, end) = self.end_offset_for_epoch(last_fetched);

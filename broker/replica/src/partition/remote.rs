@@ -1,7 +1,7 @@
 //! A partition's part in the remote store.
 
 use thalweg_model::metadata::Origin;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
+use thalweg_protocol::{KafkaOffset, PartitionIndex, TimestampMs};
 use thalweg_raft_types::{RaftIndex, Term};
 use thalweg_storage::log::{ListShape, LogPoint, PartitionLog, Tiering};
 
@@ -10,13 +10,11 @@ use crate::orders::remote::{Policy, Standing};
 
 /// A restored log begins at this index, which leaves indexes for the segments that it downloads.
 const RESTORED_INDEX: RaftIndex = RaftIndex(1 << 32);
-/// The old cluster's clients may have seen this many elections after the cut.
-const EPOCH_MARGIN: i32 = 1000;
 
 /// The start of every replica of a partition. A restored one begins after the records that the store has.
 pub(crate) fn first_point(origin: Option<&Origin>, index: PartitionIndex) -> LogPoint {
     let restored = |origin: &Origin| {
-        let term = Term::from(LeaderEpoch(origin.epoch.saturating_add(EPOCH_MARGIN)));
+        let term = origin.start_term();
         Some(LogPoint { index: RESTORED_INDEX, term, next_offset: KafkaOffset(*origin.ends.get(index.0 as usize)?) })
     };
     origin.and_then(restored).unwrap_or_default()

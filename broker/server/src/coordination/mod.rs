@@ -9,6 +9,7 @@ mod shards;
 mod share;
 mod share_peers;
 pub mod share_queries;
+pub mod stale_commits;
 mod transaction_peers;
 pub mod transaction_routes;
 mod transactions;

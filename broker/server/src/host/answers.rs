@@ -13,7 +13,7 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
 
-use crate::coordination::resets;
+use crate::coordination::{resets, stale_commits};
 use crate::cores::Core;
 
 impl Core {
@@ -43,6 +43,7 @@ impl Core {
                 Err(code) => Reply::Refused(code.to_string()),
             },
             Question::Mark(marking) => Reply::Codes(self.mark(marking).await),
+            Question::CommitLimits(commits) => Reply::CommitLimits(stale_commits::limits_here(&self, &commits).await),
             Question::Share(question) => Reply::Share(self.answer_of_shares(question).await),
             Question::ResetGroup { reset, version } => {
                 let outcome = resets::reset_here(&self, reset, version).await;

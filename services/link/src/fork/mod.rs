@@ -41,7 +41,11 @@ pub(crate) async fn find(ours: &impl Log, theirs: &impl Log, own_from: Option<Ka
         if epoch.0 < 0 || limit <= our.start {
             break;
         }
-        let own = ours.epoch_end(epoch).await?.ok_or(Error::Moved)?;
+        let mut own = ours.epoch_end(epoch).await?.ok_or(Error::Moved)?;
+        if own.epoch < epoch {
+            // The end for a missing epoch is where its readers continue, which can precede the end of the epoch found.
+            own = ours.epoch_end(own.epoch).await?.ok_or(Error::Moved)?;
+        }
         let before_own = LeaderEpoch(own.epoch.0 - 1);
         if own.epoch == our.epoch && !has_records(ours, own).await? {
             epoch = before_own;
@@ -139,6 +143,10 @@ mod tests {
             let all = || self.epochs().chain([(extent.end, extent.epoch)]);
             let floor = all().map(|(_, own)| own).filter(|own| *own <= epoch).last();
             let end = all().find(|(_, own)| *own > epoch).map_or(extent.end, |(offset, _)| offset);
+            // As after a restore or a failover, the readers of an unknown history start again.
+            let is_unknown =
+                floor.is_some_and(|floor| epoch.0 - floor.0 > 5000) && all().all(|(_, own)| own.0 != epoch.0 + 1);
+            let end = if is_unknown { extent.start } else { end };
             Ok(Some(EpochEnd { epoch: floor.unwrap_or(epoch), end }))
         }
 
@@ -160,6 +168,7 @@ mod tests {
             ("0a 1000x / 1000", "0a 0b 0c / 0", Some(1), 1, "a rehearsal"),
             ("0a 0b 0c / 1000", "0a 0b 1000x 1000y / 1000", None, 2, "a second standby that was further"),
             ("0a 1000s / 1000", "0a 1000x / 1000", None, 1, "two promoted standbys"),
+            ("0a 0b 30000s / 30000", "0a 0b 20000x / 20000", None, 2, "two standbys that have failed over"),
             ("0a 0b / 0", "0x 0y / 0", None, 0, "nothing in common"),
             ("0a 0b 0c / 0", "- - - - 1000x / 1000", Some(2), 2, "the source has deleted the shared part"),
             ("- 0b 0c / 0", "- - - - 1000x / 1000", None, 1, "and its end is unknown"),

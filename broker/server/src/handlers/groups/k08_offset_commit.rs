@@ -9,9 +9,8 @@
 //! Version notes:
 //! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
 
-use thalweg_coordinator::group::{own_forks, wire};
+use thalweg_coordinator::group::wire;
 use thalweg_messages::relay::EXPECTED_TOPIC_TAG;
-use thalweg_model::metadata::{ClusterImage, ForkNumber};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -21,15 +20,12 @@ use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 
 use super::Refusals;
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
-use crate::coordination::share_queries;
+use crate::coordination::stale_commits::{self, Commit};
 use crate::handlers::pieces::{self, Pieces, of_topic};
 use crate::handlers::{groups, split};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 10 };
-
-/// For this long after a fork, an offset beyond the end of the log counts as one of the other history.
-const RECENT_FORK_MS: i64 = 24 * 60 * 60 * 1000;
 
 of_topic!(OffsetCommitRequestTopic, name & topic_id, partitions: OffsetCommitRequestPartition);
 of_topic!(OffsetCommitResponseTopic, name & topic_id, partitions: OffsetCommitResponsePartition);
@@ -105,9 +101,16 @@ async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitR
         });
     }
     request.topics.retain(|topic| !topic.partitions.is_empty());
-    if request.generation_id_or_member_epoch < 0 && image.last_fork() != ForkNumber::NONE {
-        lower_beyond_ends(context, &image, &mut request).await;
+
+    // A link's positions can be ahead of its records.
+    if !context.client.is_service_itself() {
+        let member_epoch = request.generation_id_or_member_epoch;
+        if let Err(code) = stale_commits::lower(&context.core, &image, member_epoch, commits(&mut request.topics)).await
+        {
+            return wire::commit_error(asked, code);
+        }
     }
+
     let group = request.group_id.0.clone();
     let asking =
         groups::ask(context, Operation::Read, &group, move |shard, caller, now| shard.commit(&request, caller, now));
@@ -118,34 +121,17 @@ async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitR
     merge(asked, stored, &refused)
 }
 
-/// A consumer that is no member cannot be fenced. If it names no leader epoch either, only the end of the log can show
-/// that it has read another history.
-async fn lower_beyond_ends(context: &Context, image: &ClusterImage, request: &mut OffsetCommitRequest) {
-    // A link's positions can be ahead of its records.
-    if context.client.is_service_itself() {
-        return;
-    }
-
-    let since_ms = context.core.wall_clock().0 - RECENT_FORK_MS;
-    let mut doubtful = Vec::new();
-    for topic in &mut request.topics {
-        for partition in topic.partitions.iter_mut().filter(|partition| partition.committed_leader_epoch < 0) {
-            let recent =
-                own_forks(image, &topic.name, partition.partition_index).filter(|fork| fork.date.0 >= since_ms);
-            let fork = recent.map(|fork| fork.offset.0).min();
-            if let Some(fork) = fork.filter(|fork| partition.committed_offset > *fork) {
-                doubtful.push(((topic.topic_id, partition.partition_index), fork, partition));
-            }
-        }
-    }
-
-    let ends = share_queries::ends(&context.core, doubtful.iter().map(|(place, ..)| *place).collect()).await;
-    for (place, fork, partition) in doubtful {
-        if ends.get(&place).is_some_and(|end| partition.committed_offset > *end) {
-            partition.committed_offset = fork;
-            partition.committed_metadata = None;
-        }
-    }
+fn commits(topics: &mut [OffsetCommitRequestTopic]) -> impl Iterator<Item = Commit<'_>> {
+    topics.iter_mut().flat_map(|topic| {
+        let name = topic.name.0.as_str();
+        topic.partitions.iter_mut().map(move |partition| Commit {
+            topic: name,
+            partition: partition.partition_index,
+            offset: &mut partition.committed_offset,
+            leader_epoch: &mut partition.committed_leader_epoch,
+            metadata: &mut partition.committed_metadata,
+        })
+    })
 }
 
 /// Merges the shard's results with the rejected partitions, which come first, as in Kafka.

@@ -3,6 +3,7 @@
 //! Behaviour: commits offsets within a transaction, and responds once they are durable. The offsets become visible when
 //! the transaction commits. The transaction coordinator verifies the partition first, as for Produce. A commit that
 //! may belong to an aborted transaction closes its connection (docs/adr/0074-delayed-batches.md).
+//! An offset with an epoch of a history that a fork has ended is stored as the fork's offset (ADR 0078).
 //! A request of more than one [piece](crate::handlers::pieces) is verified and written piece by piece.
 //!
 //! Version notes:
@@ -27,6 +28,7 @@ use thalweg_replica::partition::{Beginning, SUPERSEDED};
 
 use super::verification::{self, Abilities, Named, Patience};
 use crate::coordination::locate;
+use crate::coordination::stale_commits::{self, Commit};
 use crate::cores::Core;
 use crate::handlers::groups::{self, Refusals, topic_ids};
 use crate::handlers::pieces::{self, Pieces, of_topic};
@@ -113,10 +115,28 @@ fn take_refused(context: &Context, request: &mut TxnOffsetCommitRequest) -> Refu
     refused
 }
 
-async fn store(context: &Context, request: TxnOffsetCommitRequest) -> Result<TxnOffsetCommitResponse, ErrorCode> {
+fn commits(topics: &mut [TxnOffsetCommitRequestTopic]) -> impl Iterator<Item = Commit<'_>> {
+    topics.iter_mut().flat_map(|topic| {
+        let name = topic.name.0.as_str();
+        topic.partitions.iter_mut().map(move |partition| Commit {
+            topic: name,
+            partition: partition.partition_index,
+            offset: &mut partition.committed_offset,
+            leader_epoch: &mut partition.committed_leader_epoch,
+            metadata: &mut partition.committed_metadata,
+        })
+    })
+}
+
+async fn store(context: &Context, mut request: TxnOffsetCommitRequest) -> Result<TxnOffsetCommitResponse, ErrorCode> {
     if request.group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId);
     }
+
+    let with_epochs = commits(&mut request.topics).filter(|commit| *commit.leader_epoch >= 0);
+    stale_commits::lower(&context.core, &context.core.image(), request.generation_id_or_member_epoch, with_epochs)
+        .await?;
+
     let guard = vouch(context, &request).await?;
     let group = request.group_id.0.clone();
     let (producer, epoch) = (ProducerId(request.producer_id.0), ProducerEpoch(request.producer_epoch));
