@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Cut, CutKind, GroupOffset, GroupOffsets, LinkState, MetadataVersion, Roles, Stage};
-use thalweg_model::metadata::{ClusterImage, Link, Topic};
+use thalweg_model::metadata::{ClusterImage, ForkNumber, Link, Topic};
 use thalweg_service::cluster::{ResetRule, TopicOffsets};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
@@ -119,8 +119,7 @@ impl Targets {
             ends: Vec::new(),
         };
         for topic in promoted(&view.image, &view.link) {
-            let partitions = topic.mirror.iter().flat_map(|mirror| &mirror.partitions);
-            let ends = partitions.map(|partition| Some(partition.end.offset)).collect();
+            let ends = shared_ends(topic);
             self.add(view.link.source_name(&topic.name), topic, Target { is_promoted: true, ends, ..served.clone() });
         }
         for (source_name, topic) in originals(&view.image, &view.link, own_cluster, roles) {
@@ -176,6 +175,18 @@ fn promoted<'a>(image: &'a ClusterImage, link: &'a Link) -> impl Iterator<Item =
     mirrors.map(|(topic, _)| &**topic).filter(|topic| !topic.succession.has_failed_over)
 }
 
+/// The ends of the records that a promoted topic still shares with its source. A later fork may have replaced some.
+fn shared_ends(topic: &Topic) -> Vec<Option<i64>> {
+    let Some(mirror) = &topic.mirror else { return Vec::new() };
+    let promotion = ForkNumber(mirror.changed.0);
+
+    let ends = mirror.partitions.iter().zip(&topic.partitions).map(|(copied, info)| {
+        let fork = info.forks.offset_after(promotion).map_or(i64::MAX, |fork| fork.0);
+        Some(copied.end.offset.min(fork))
+    });
+    ends.collect()
+}
+
 /// In active-active, the topics of this cluster that the source mirrors, by the names that they have there.
 pub(super) fn originals<'a>(
     image: &'a ClusterImage,
@@ -192,7 +203,12 @@ pub(super) fn originals<'a>(
 }
 
 #[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
+    use serde_json::{from_value, json};
+    use thalweg_messages::link::End;
+    use thalweg_model::metadata::{Command, MirrorPartition};
+
     use super::*;
 
     impl Targets {
@@ -216,6 +232,45 @@ mod tests {
     fn offsets(topic: &str, all: &[i64]) -> TopicOffsets {
         let at = |offset: &i64| GroupOffset { offset: *offset, metadata: String::new(), has_epoch: false };
         [(topic.to_owned(), (0..).zip(all.iter().map(at)).collect())].into()
+    }
+
+    /// A topic that was promoted in version 50, with all its partitions' copies up to offset 10.
+    fn promoted_topic(partitions: usize) -> Topic {
+        let id = Uuid::from_u128(1);
+        let mut image = ClusterImage::default();
+        let register =
+            Command::RegisterBroker { node_id: 1, endpoints: Vec::new(), rack: None, rpc: None, directory_id: id };
+        let assignments = vec![vec![1]; partitions];
+        let create = Command::CreateTopic {
+            name: "orders".to_owned(),
+            id,
+            internal: false,
+            assignments,
+            configs: BTreeMap::new(),
+        };
+        image.apply(register).unwrap();
+        image.apply(create).unwrap();
+
+        let copied = MirrorPartition { end: End { offset: 10, stable: 10 }, ..MirrorPartition::default() };
+        let mirror = json!({
+            "link": "east", "source_id": id, "stage": Stage::Promoted, "quiet_ms": 0, "has_returned": false,
+            "follows_start": true, "has_cuts": true, "partitions": vec![copied; partitions], "changed": 50,
+        });
+        let mut topic = Topic::clone(image.topic("orders").unwrap());
+        topic.mirror = Some(std::sync::Arc::new(from_value(mirror).unwrap()));
+        topic
+    }
+
+    #[test]
+    fn an_offset_never_passes_a_fork_after_the_promotion() {
+        let mut topic = promoted_topic(4);
+        for (info, (number, offset)) in topic.partitions.iter_mut().zip([(60, 4), (60, 15), (40, 4)]) {
+            let fork = json!({
+                "number": number, "offset": offset, "epoch": 10_000, "known_epoch": 0, "cause": "recovery", "date_ms": 0,
+            });
+            info.forks = from_value(json!([fork])).unwrap();
+        }
+        assert_eq!(shared_ends(&topic), [4, 10, 10, 10].map(Some));
     }
 
     #[test]
