@@ -105,7 +105,9 @@ fn await_local_start(site: &Site, topic: &str, least: i64) {
 /// The files of one kind in all folders of a store.
 pub fn stored(root: &Path, kind: &str) -> Vec<PathBuf> {
     let entries = |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    entries(root.to_owned()).flat_map(|folder| entries(folder.join(kind))).collect()
+    let files = entries(root.to_owned()).flat_map(|folder| entries(folder.join(kind)));
+    // An object is written as `NAME#1`, and exists only once it is renamed.
+    files.filter(|file| !file.file_name().unwrap().to_string_lossy().contains('#')).collect()
 }
 
 /// Waits for a scheduled backup, and returns the name of the last listed one.
