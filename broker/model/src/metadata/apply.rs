@@ -71,7 +71,10 @@ impl ClusterImage {
                 self.create_topic(name, id, internal, assignments, configs)
             }
             Command::DeleteTopic { id } => self.check_no_promotion(id).and_then(|()| self.delete_topic(id)),
-            Command::AddPartitions { id, existing, assignments } => self.add_partitions(id, existing, assignments),
+            Command::AddPartitions { id, existing, assignments } => {
+                self.add_partitions(id, existing, assignments)?;
+                self.fork_added_partitions(id, existing)
+            }
             Command::ReassignPartition { id, partition, assigned: Some(seen), .. }
                 if self.assigned(id, partition).is_some_and(|now| now != seen) =>
             {
@@ -373,6 +376,9 @@ impl ClusterImage {
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
             self.groups.remove(&info.group);
             self.forked.remove(&(info.forks.last_number(), info.group));
+            if let Some(fork) = info.forks.last() {
+                self.deleted_epoch = self.deleted_epoch.max(fork.epoch);
+            }
             if info.recovery.incarnation != Incarnation::ZERO && self.level >= ClusterLevel::SAFEGUARDS {
                 self.deleted_incarnations.insert(info.group, info.recovery.incarnation);
             }

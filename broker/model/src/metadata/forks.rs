@@ -264,7 +264,7 @@ struct TopicFork {
 }
 
 /// The seconds since 2026. Histories that know nothing of each other, such as two restores of one cut, begin at
-/// different times. Their leader epochs and schema ids begin at this number or later, and so differ.
+/// different times. Their leader epochs and schema ids follow from this number, and so differ.
 pub fn clock_number(date: TimestampMs) -> i32 {
     let seconds = (date.0 / 1000 - CLOCK_START_SECONDS).max(0);
     i32::try_from(seconds).unwrap_or(i32::MAX).min(CLOCK_SECONDS_MAX)
@@ -381,6 +381,22 @@ impl ClusterImage {
         Ok(changed.filter_map(|topic| fork_between(before.topic_by_id(topic.id), topic)).collect())
     }
 
+    /// Lets a topic's partitions from `first` on begin with its last restore or failover. The other history may have
+    /// added them too, and its readers must not take their positions for valid.
+    pub(super) fn fork_added_partitions(&mut self, id: Uuid, first: usize) -> Result<Outcome, Rejection> {
+        let name = self.names.get(&id).ok_or(Rejection::UnknownTopic)?;
+        let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
+        let own_forks = topic.partitions.iter().take(first).flat_map(|info| info.forks.own());
+        let of_topic = own_forks.filter(|fork| fork.cause != ForkCause::Recovery);
+        let Some(last) = of_topic.max_by_key(|fork| fork.epoch).copied() else { return Ok(Outcome::Done) };
+
+        for info in topic.partitions.iter_mut().skip(first) {
+            info.forks.push(Fork { offset: KafkaOffset::ZERO, kept_end: KafkaOffset::ZERO, ..last });
+            self.forked.insert((last.number, info.group));
+        }
+        Ok(Outcome::Done)
+    }
+
     fn record_fork(&mut self, fork: &TopicFork, known: LeaderEpoch, date: TimestampMs) -> Result<(), Rejection> {
         let number = ForkNumber(self.version);
         let name = self.names.get(&fork.id).ok_or(Rejection::UnknownTopic)?;
@@ -390,7 +406,11 @@ impl ClusterImage {
             let Some(info) = usize::try_from(index.0).ok().and_then(|at| topic.partitions.get_mut(at)) else {
                 continue;
             };
-            let epoch = first_epoch(info, fork.cause, known, date);
+            let mut epoch = first_epoch(info, fork.cause, known, date);
+            if fork.cause == ForkCause::Restore && self.deleted_epoch != LeaderEpoch::default() {
+                // The deleted topic may have been another restore, whose readers are still there.
+                epoch = epoch.max(LeaderEpoch(self.deleted_epoch.0.saturating_add(RESTORED_EPOCH_MARGIN)));
+            }
             self.forked.remove(&(info.forks.last_number(), info.group));
             self.forked.insert((number, info.group));
             let offset = fork.shared.unwrap_or(*end);
@@ -419,9 +439,18 @@ fn first_epoch(info: &PartitionInfo, cause: ForkCause, known: LeaderEpoch, date:
         // The recovery has skipped the terms already. Only records from the remote store can have later ones.
         info.recovery.term.max(known.next())
     } else {
-        term_after(known.max(info.known_term())).max(Term::from(LeaderEpoch(clock_number(date))))
+        by_clock(term_after(known.max(info.known_term())), date)
     };
     term.min(Term::from(LeaderEpoch(i32::MAX - 1))).leader_epoch()
+}
+
+/// The clock's term. After a recent fork `lowest` is ahead of it, and whole skips are added, so that the time still counts.
+fn by_clock(lowest: Term, date: TimestampMs) -> Term {
+    let clock = Term::from(LeaderEpoch(clock_number(date)));
+    if lowest.0 >= SKIPPING_TERM_MAX {
+        return lowest;
+    }
+    Term(clock.0 + lowest.0.saturating_sub(clock.0).next_multiple_of(TERMS_SKIPPED))
 }
 
 /// A planned promotion goes through [`Stage::Sealed`], and is no fork.
@@ -640,31 +669,61 @@ mod tests {
         assert_eq!(restored.last_fork(), ForkNumber::NONE);
     }
 
+    /// Restores a cut with this epoch, so many seconds after the clock's start. Returns the first epoch.
+    fn restore(image: &mut ClusterImage, known_epoch: i32, seconds: i64) -> i32 {
+        image.remote.restoring = Some(1);
+        let create = RemoteCommand::CreateTopic {
+            name: "t".to_owned(),
+            id: ID,
+            assignments: vec![vec![1]; 2],
+            configs: BTreeMap::new(),
+            origin: Origin { seed: 1, ends: vec![4, 9], epoch: known_epoch },
+        };
+        let command = image.forking(create.into(), (CLOCK_START_SECONDS + seconds) * 1000);
+        for _ in 0..2 {
+            image.apply(command.clone()).unwrap();
+        }
+
+        assert_eq!(offsets_after(image, ForkNumber::NONE), [4, 9]);
+        assert_eq!(info(image).forks.iter().count(), 1);
+
+        let epoch = info(image).forks.last().unwrap().epoch;
+        let origin = image.topic("t").unwrap().origin.as_ref().unwrap();
+        assert_eq!(origin.start_term().next().leader_epoch(), epoch);
+        epoch.0
+    }
+
     #[test]
     fn two_restores_of_one_cut_have_different_epochs() {
-        let restore = |seconds: i64| {
-            let mut image = cluster(ClusterLevel::SAFEGUARDS);
-            image.remote.restoring = Some(1);
-            let create = RemoteCommand::CreateTopic {
-                name: "t".to_owned(),
-                id: ID,
-                assignments: vec![vec![1]; 2],
-                configs: BTreeMap::new(),
-                origin: Origin { seed: 1, ends: vec![4, 9], epoch: 3 },
-            };
-            let command = image.forking(create.into(), (CLOCK_START_SECONDS + seconds) * 1000);
-            for _ in 0..2 {
-                image.apply(command.clone()).unwrap();
-            }
-
-            assert_eq!(offsets_after(&image, ForkNumber::NONE), [4, 9]);
-            assert_eq!(info(&image).forks.iter().count(), 1);
-
-            let epoch = info(&image).forks.last().unwrap().epoch;
-            let origin = image.topic("t").unwrap().origin.as_ref().unwrap();
-            assert_eq!(origin.start_term().next().leader_epoch(), epoch);
-            epoch.0
+        let epochs = |known_epoch, times: [i64; 3]| {
+            times.map(|seconds| restore(&mut cluster(ClusterLevel::SAFEGUARDS), known_epoch, seconds))
         };
-        assert_eq!([-5, 1_000_000, 1_000_060].map(restore), [10_003, 1_000_000, 1_000_060]);
+        assert_eq!(epochs(3, [-5, 1_000_000, 1_000_060]), [20_000, 1_000_000, 1_000_060]);
+        // The cut is of a history that has just begun.
+        assert_eq!(epochs(1_000_000, [1_000_030, 1_000_031, 1_000_090]), [1_010_030, 1_010_031, 1_010_090]);
+    }
+
+    #[test]
+    fn a_restore_begins_above_the_forks_of_deleted_topics() {
+        let mut image = cluster(ClusterLevel::SAFEGUARDS);
+        assert_eq!(restore(&mut image, 1_000_000, 1_000_030), 1_010_030);
+        image.apply(Command::DeleteTopic { id: ID }).unwrap();
+
+        let mut from_snapshot = ClusterImage::default();
+        image.records().for_each(|record| from_snapshot.restore(record));
+        assert_eq!(restore(&mut from_snapshot, 3, 1_000_060), 1_011_030);
+    }
+
+    #[test]
+    fn a_partition_that_is_added_after_a_restore_shares_no_epoch_with_the_original() {
+        let mut image = cluster(ClusterLevel::SAFEGUARDS);
+        restore(&mut image, 3, 1_000_000);
+        let followed = image.last_fork();
+        image.apply(Command::AddPartitions { id: ID, existing: 2, assignments: vec![vec![1]] }).unwrap();
+
+        let added = &image.topic("t").unwrap().partition(PartitionIndex(2)).unwrap().forks;
+        assert_eq!(added.offset_after_epoch(LeaderEpoch(0)), Some(KafkaOffset::ZERO));
+        assert_eq!(added.last().unwrap().epoch, LeaderEpoch(1_000_000));
+        assert_eq!(image.last_fork(), followed, "no member is fenced again");
     }
 }

@@ -49,7 +49,7 @@ pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityCha
 pub use spared::SPARED_PER_COMMAND_MAX;
 use thalweg_messages::admin::NodeState;
 use thalweg_messages::spared::SparedItem;
-use thalweg_protocol::{NodeId, PartitionIndex};
+use thalweg_protocol::{LeaderEpoch, NodeId, PartitionIndex};
 use thalweg_raft_types::{GroupId, Incarnation};
 use uuid::Uuid;
 
@@ -102,6 +102,8 @@ pub struct ClusterImage {
     topic_changes: Vector<names::TopicChange>,
     /// The last incarnation of each deleted partition that was recovered. Nodes may still return with earlier ones.
     deleted_incarnations: OrdMap<GroupId, Incarnation>,
+    /// The highest epoch among the forks of deleted topics, or zero.
+    deleted_epoch: LeaderEpoch,
     next_group: u64,
     next_producer_id: i64,
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::admin::NodeState;
 use thalweg_messages::spared::SparedItem;
-use thalweg_protocol::PartitionIndex;
+use thalweg_protocol::{LeaderEpoch, PartitionIndex};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
@@ -42,6 +42,8 @@ pub enum ImageRecord {
         secrets_key: Option<String>,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         are_voters_chosen: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        deleted_epoch: Option<i32>,
     },
     Broker {
         node_id: i32,
@@ -195,6 +197,7 @@ impl ClusterImage {
             topics_version,
             topic_changes: _,
             deleted_incarnations,
+            deleted_epoch,
             next_group,
             next_producer_id,
             generation,
@@ -212,6 +215,7 @@ impl ClusterImage {
             branches: branches.clone(),
             secrets_key: secrets_key.clone(),
             are_voters_chosen: *are_voters_chosen,
+            deleted_epoch: (deleted_epoch.0 > 0).then_some(deleted_epoch.0),
         };
         let deleted_incarnations = deleted_incarnations
             .iter()
@@ -305,7 +309,9 @@ impl ClusterImage {
                 branches,
                 secrets_key,
                 are_voters_chosen,
+                deleted_epoch,
             } => {
+                self.deleted_epoch = LeaderEpoch(deleted_epoch.unwrap_or(0));
                 self.are_voters_chosen = are_voters_chosen;
                 (self.version, self.topics_version) = (version, topics_version);
                 (self.next_group, self.next_producer_id) = (next_group, next_producer_id);
