@@ -24,6 +24,8 @@ pub enum Error {
     UnknownPartition { topic: String, partition: i32, count: usize },
     #[error("no node has the id {node}")]
     UnknownNode { node: i32, known: Vec<i32> },
+    #[error("node {node} has records in its quarantine, which may be the last copies and would leave with it")]
+    QuarantineNotEmpty { node: i32 },
 
     #[error("group `{group}` is in use: its state is {state}")]
     GroupInUse { group: String, state: String },

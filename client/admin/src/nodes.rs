@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use thalweg_client::metadata::known;
 use thalweg_client::{Brokers, To, check, check_with_message};
 use thalweg_messages::admin::{AdminReply, AdminRequest, NodeDuty, NodeState, Redundancy, RefusingPartition};
+use thalweg_messages::quarantine::{QuarantineReply, QuarantineRequest};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use thalweg_protocol::messages::describe_quorum_request::{PartitionData as AskedPartition, TopicData};
@@ -32,6 +33,27 @@ pub async fn all(brokers: &mut impl Brokers) -> Result<(String, Vec<DescribeClus
     let mut nodes = answer.brokers;
     nodes.sort_by_key(|node| node.broker_id);
     Ok((answer.cluster_id.to_string(), nodes))
+}
+
+/// Fails if a node that is about to be removed has records in its quarantine. Those may be last copies.
+///
+/// A node that is down passes, because the same steps remove a dead one. So does a release without a quarantine.
+pub async fn check_quarantine_empty(brokers: &mut impl Brokers, node: i32) -> Result<()> {
+    if !brokers.running_nodes().await?.contains(&node) {
+        return Ok(());
+    }
+
+    let request = AdminRequest::Quarantine(QuarantineRequest::List { after: None });
+    match brokers.call_admin(To::Node(node), &request).await {
+        Ok(Some(AdminReply::Quarantine(QuarantineReply::Entries(entries)))) if !entries.is_empty() => {
+            Err(Error::QuarantineNotEmpty { node })
+        }
+        Ok(Some(AdminReply::Refused { code, message })) if code != ErrorCode::InvalidRequest.code() => {
+            Err(Error::Refused { code: ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError), message })
+        }
+        Ok(_) | Err(thalweg_client::Error::Connect { .. } | thalweg_client::Error::UnknownBroker { .. }) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// For brokers before Kafka 2.8.

@@ -14,14 +14,16 @@ impl From<Error> for Failure {
         match error {
             Error::Client(error) => error.into(),
             Error::Refused { code, .. } => plain.with_code(code),
-            Error::GroupOmitted { .. }
-            | Error::TooManyAssigned { .. } | Error::NotListed { .. } => plain,
+            Error::GroupOmitted { .. } | Error::TooManyAssigned { .. } | Error::NotListed { .. } => plain,
             Error::UnknownTopic { topic, known } => missing().hint(match suggestion(&topic, known.iter().map(String::as_str)) {
                 Some(guess) => format!("{guess} Create it with: thalweg topic create {topic}"),
                 None => format!("`thalweg topic list` shows all topics; create it with: thalweg topic create {topic}"),
             }),
             Error::UnknownPartition { count, .. } => missing().hint(format!("its partitions are 0 to {}", count.saturating_sub(1))),
             Error::UnknownNode { known, .. } => plain.hint(format!("the cluster has {}", commas(&known))),
+            Error::QuarantineNotEmpty { node } => plain
+                .with_code(ErrorCode::PolicyViolation)
+                .hint(format!("save them with `thalweg quarantine read`, and then run: thalweg quarantine empty --node {node}")),
             Error::GroupInUse { group, .. } => plain
                 .with_code(ErrorCode::NonEmptyGroup)
                 .hint(format!("stop its members first: `thalweg group describe {group}` lists them")),

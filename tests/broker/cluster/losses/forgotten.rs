@@ -485,6 +485,9 @@ fn a_recovery_from_an_added_replica_leaves_the_segments_of_the_lost_sole_copy_in
     assert!(run(&format!("quarantine read {entry}/../../../thalweg --node 1")).is_err());
     assert!(run(&format!("quarantine offer {entry} --node 1")).is_err(), "the partition has a leader");
 
+    let refusal = run("node decommission 1 --no-wait").unwrap_err();
+    assert!(refusal.contains("node 1 has records in its quarantine"), "{refusal}");
+
     run("quarantine empty --topic a").unwrap();
     assert!(run("quarantine empty --topic a --execute").is_err());
     assert!(Path::new(&entry).exists());

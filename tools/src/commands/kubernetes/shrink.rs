@@ -23,7 +23,7 @@ pub(super) fn run(global: &Global, release: &Release) -> Result<(), Failure> {
     // All are marked first, so that no replica moves to a node that leaves next.
     for &node in &leaving {
         let refusal = persist(release.patience, || match decommission::begin(&mut Cluster::connect(global)?, node) {
-            Err(failure) if failure.code() == Some(ErrorCode::InvalidReplicationFactor) => Ok(Some(failure)),
+            Err(failure) if is_final(&failure) => Ok(Some(failure)),
             marked => marked.map(|()| None),
         })?;
         if let Some(refusal) = refusal {
@@ -37,6 +37,11 @@ pub(super) fn run(global: &Global, release: &Release) -> Result<(), Failure> {
         progress::note(format!("node {node} has no replicas any more"));
     }
     Ok(())
+}
+
+/// Whether too few nodes would remain, or the node's quarantine has records.
+fn is_final(failure: &Failure) -> bool {
+    matches!(failure.code(), Some(ErrorCode::InvalidReplicationFactor | ErrorCode::PolicyViolation))
 }
 
 /// The registered nodes of this StatefulSet from the ordinal `first` on. The cluster may also have nodes elsewhere.

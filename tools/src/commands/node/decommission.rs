@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_admin::voters;
+use thalweg_admin::{nodes, voters};
 use thalweg_messages::admin::{AdminReply, AdminRequest, NodeState, PlannedMove};
 use thalweg_protocol::error::ErrorCode;
 
@@ -71,7 +71,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     global.output().emit(&Decommissioned { node, moved, left, successor }, |done| text_of(done, arguments))
 }
 
-/// Starts the reassignments. Fails if too few nodes would remain.
+/// Starts the reassignments, unless [`plan`] fails.
 pub(crate) fn begin(cluster: &mut Cluster, node: i32) -> Result<(), Failure> {
     plan(cluster, node)?;
     cluster.admin(&AdminRequest::SetNodeState { node, state: NodeState::Decommissioning }).map(drop)
@@ -80,11 +80,14 @@ pub(crate) fn begin(cluster: &mut Cluster, node: i32) -> Result<(), Failure> {
 /// Waits until the node is empty, and returns its successor as a voter.
 pub(crate) fn finish(cluster: &mut Cluster, node: i32) -> Result<Option<i32>, Failure> {
     wait(cluster, node)?;
+    // A replica that leaves can be set aside.
+    cluster::wait(nodes::check_quarantine_empty(cluster.brokers(), node))?;
     cluster::wait(voters::hand_over(cluster.brokers(), node))
 }
 
-/// The moves that would empty the node. Fails if too few nodes would remain.
+/// The moves that would empty the node. Fails if too few nodes would remain, or if its quarantine has records.
 fn plan(cluster: &mut Cluster, node: i32) -> Result<Vec<PlannedMove>, Failure> {
+    cluster::wait(nodes::check_quarantine_empty(cluster.brokers(), node))?;
     let planned = cluster.admin(&AdminRequest::Plan { without: Some(node) }).map_err(|failure| {
         if failure.code() == Some(ErrorCode::InvalidReplicationFactor) {
             failure.hint("add a node first, or: thalweg reassign start --topic TOPIC --replication-factor N")

@@ -62,6 +62,7 @@ pub(crate) async fn decommission(visit: &Visit) -> Result<Reply> {
         )))
     };
     let plan = async {
+        nodes::check_quarantine_empty(&mut visit.client(), id).await?;
         let moves = planned(visit, Some(id)).await?;
         let vote = if is_empty {
             "Its vote on the metadata goes to another node."
