@@ -23,8 +23,6 @@ const FREE_BYTES: usize = 128 * 1024;
 const USUAL_PRICE_MAX_BYTES: usize = 2 << 20;
 /// The second allowance of a response. Many such responses are built at once.
 const MEDIUM_RESPONSE_BYTES: usize = 8 << 20;
-/// The memory of a response that is not encoded yet. It shares its long values with the node's state.
-const WAITING_RESPONSE_MAX_BYTES: usize = 1 << 20;
 
 impl Context {
     /// Checks a body, waits for its memory, and decodes it. The error closes the connection.
@@ -156,7 +154,8 @@ impl Context {
             if taking.as_mut().now_or_never().is_some() {
                 return Ok(());
             }
-            if !self.memory.may_wait(&self.core.budgets.waiting, size_bytes.min(WAITING_RESPONSE_MAX_BYTES)) {
+            // The response may be the last holder of its values by then.
+            if !self.memory.may_wait(&self.core.budgets.waiting, size_bytes) {
                 return Err(Answer::Close(format!(
                     "its response has {size_bytes} bytes, and too many others wait for memory"
                 )));
