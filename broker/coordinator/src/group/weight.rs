@@ -65,7 +65,9 @@ pub(crate) struct Weight {
     held: Held,
     /// The members' size at the last recount.
     members: Size,
-    /// Events since the last recount.
+    /// The classic members after the last event.
+    member_count: usize,
+    /// Events since the last recount. One that removes several members counts for each.
     changes: usize,
     added_bytes: usize,
 }
@@ -84,9 +86,14 @@ impl Weight {
 impl Group {
     /// Updates the group's charge after an event that added `added_bytes`.
     pub(crate) fn weigh(&mut self, added_bytes: usize, memory: &Arc<StateMemory>) {
-        self.weight.changes += 1;
+        let count_before = std::mem::replace(&mut self.weight.member_count, self.members.len());
+        let departed = count_before.saturating_sub(self.members.len());
+        self.weight.changes += departed.max(1);
         self.weight.added_bytes += added_bytes;
-        if self.weight.is_due() {
+
+        // No further event may come for an empty group.
+        let is_emptied = departed > 0 && self.members.is_empty();
+        if self.weight.is_due() || is_emptied {
             let members = self.members_size();
             (self.weight.members, self.weight.changes, self.weight.added_bytes) = (members, 0, 0);
         }

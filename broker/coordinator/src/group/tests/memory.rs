@@ -60,6 +60,18 @@ fn a_group_that_takes_too_much_takes_nobody_new() {
 }
 
 #[test]
+fn members_that_leave_in_one_request_give_their_memory_back() {
+    let mut limited = Limited::new();
+    let topic = "t".repeat(5000);
+    let joined = limited.until("GROUP_MAX_SIZE_REACHED", &format!("join instance=i# protocols=range:{topic}"));
+    assert!(joined > 16, "{joined}");
+
+    let members: Vec<_> = (0..joined).map(|member| format!(":i{member}")).collect();
+    limited.tell(&format!("leave members={}", members.join(",")));
+    assert!(limited.used_bytes() < 20_000, "{}", limited.used_bytes());
+}
+
+#[test]
 fn groups_leave_memory_for_others() {
     let mut limited = Limited::new();
     let join = format!("join group=g# instance=i protocols=range:{}", "t".repeat(20_000));
