@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep_until, timeout, timeout_at};
 
-use super::{Stream, lock};
+use super::{ResponseMemory, Stream, lock};
 use crate::frame::{self, PREFIX_BYTES, RESPONSE_SIZE_MAX_BYTES};
 use crate::security::{Login, Step, Ticket, nonce, renewal_time};
 use crate::{Connector, Error, Result, Versions};
@@ -271,8 +271,8 @@ impl Reader<'_> {
 
     async fn large_frame(&mut self, size: usize) -> io::Result<Bytes> {
         let line = self.line;
-        let is_fetch = self.oldest.as_ref().is_some_and(|oldest| oldest.api_key == ApiKey::Fetch as i16);
-        let Some(memory) = line.connector.response_memory.as_ref().filter(|_| !is_fetch) else {
+        let is_counted = self.oldest.as_ref().is_some_and(|oldest| ResponseMemory::counts(oldest.api_key));
+        let Some(memory) = line.connector.response_memory.as_ref().filter(|_| is_counted) else {
             return Ok(self.read(size, Duration::ZERO).await?.into());
         };
 

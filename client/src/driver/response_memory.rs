@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use thalweg_protocol::messages::ApiKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 const UNIT_BYTES: usize = 1024;
 
-/// A response takes its share before it is read, and keeps it while any part of its frame is in use. A fetch is left
-/// out, because its caller chooses its size. Clones are the same budget.
+/// A response takes its share before it is read, and keeps it while any part of its frame is in use. Clones are the
+/// same budget.
 #[derive(Clone, Debug)]
 pub struct ResponseMemory {
     units: Arc<Semaphore>,
@@ -27,6 +28,12 @@ impl ResponseMemory {
     pub fn new(total_bytes: usize) -> Self {
         let total_units = units(total_bytes);
         Self { units: Arc::new(Semaphore::new(total_units as usize)), total_units }
+    }
+
+    /// A fetch's caller chooses its size. Metadata is needed by callers that hold another response, and would wait for
+    /// themselves.
+    pub(super) const fn counts(api_key: i16) -> bool {
+        api_key != ApiKey::Fetch as i16 && api_key != ApiKey::Metadata as i16
     }
 
     /// Waits in the order of arrival. A frame above the budget takes all of it.

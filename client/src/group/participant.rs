@@ -19,6 +19,10 @@ const ASSIGNORS: [Assignor; 3] = [Assignor::Range, Assignor::RoundRobin, Assigno
 const REBALANCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The generation of a commit from outside the group.
 const NO_GENERATION: i32 = -1;
+const SHORT_ROSTER_BYTES: usize = 4 << 10;
+
+/// Decoded subscriptions take up to 50 times their size, so the leaders of large groups in a process take turns.
+static LONG_ROSTER: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// A clone commits in the generation that it was made in. One that has never joined commits from outside the group.
 #[derive(Clone)]
@@ -68,11 +72,13 @@ impl Participant {
         // A slice would keep the whole response, with all members' subscriptions.
         self.member = text(&joined.member_id);
 
+        let is_long = joined.members.iter().map(|member| member.metadata.len()).sum::<usize>() > SHORT_ROSTER_BYTES;
+        let turn = if is_long { Some(LONG_ROSTER.lock().await) } else { None };
         let roster = match Roster::of(&joined) {
             Ok(roster) => roster,
             Err(error) => {
                 // The group would wait for this leader's assignment, and choose the same leader again.
-                drop(joined);
+                drop((joined, turn));
                 drop(self.clone().leave().await);
                 self.forget_membership();
                 return Err(error);
@@ -80,6 +86,7 @@ impl Participant {
         };
         let counts = round::partition_counts(self.client.metadata(Some(&roster.topics())).await?);
         let request = round::sync_request(joined, roster.assign(&counts)?).with_group_id(self.group.clone());
+        drop(turn);
         let synced = self.call(&request).await?;
         self.check(synced.error_code)?;
 

@@ -166,6 +166,17 @@ def test_an_instance_does_not_lead_a_group_with_too_many_subscribed_topics(node,
         assert eventually(lambda: (page := instance.poll()).ok and page.json())[0]["value"] == 1
 
 
+def test_a_leader_pays_for_the_names_that_its_members_subscribe_to():
+    def unread_bytes():
+        return node.metric('proxy_memory_bytes{purpose="unread"}')
+
+    with single("127.0.2.8", {}) as node, node.api.instance(node.api.new_topic()) as instance:
+        assert ok(instance.poll(timeout=1)) == []
+        node.kafka.join(instance.group, [f"absent-{number}" for number in range(50_000)])
+        eventually(lambda: unread_bytes() > 4 * MIB)
+        eventually(lambda: instance.poll(timeout=1).ok and unread_bytes() < MIB)
+
+
 def test_a_full_budget_does_not_look_like_the_end_of_a_topic():
     with single("127.0.2.2", {"thalweg.proxy.memory.bytes": 128 * MIB}) as node:
         topic = node.api.new_topic()

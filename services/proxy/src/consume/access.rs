@@ -9,18 +9,21 @@ use thalweg_model::security::acl::Rights;
 use thalweg_service::{Broker, Caller};
 
 use crate::NAME;
+use crate::budget::Budget;
 use crate::limits::NODE_TIMEOUT;
 
 pub(super) struct Access {
     pub(super) broker: Broker,
+    /// For what the consumer keeps: records, partitions and names.
+    pub(super) memory: Budget,
     caller: RefCell<Caller>,
     client: RefCell<Client>,
 }
 
 impl Access {
-    pub(super) fn new(broker: &Broker, caller: &Caller) -> Self {
+    pub(super) fn new(broker: &Broker, memory: Budget, caller: &Caller) -> Self {
         let client = broker.client_with(NAME, caller.clone(), NODE_TIMEOUT);
-        Self { broker: broker.clone(), caller: RefCell::new(caller.clone()), client: RefCell::new(client) }
+        Self { broker: broker.clone(), memory, caller: RefCell::new(caller.clone()), client: RefCell::new(client) }
     }
 
     /// Further joins, commits and connections have this caller's groups.

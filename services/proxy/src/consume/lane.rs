@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use super::access::Access;
 use super::routing::PAUSE;
 use super::unpack::Unpacker;
-use crate::budget::{Budget, Held};
+use crate::budget::Held;
 use crate::error::{Error, Result};
 use crate::limits::RETRYING_TIME_MAX;
 
@@ -54,7 +54,6 @@ struct NoRoom(Error);
 /// The parts of a reader that it shares with its lanes, or with other readers.
 pub(super) struct Means {
     pub(super) access: Rc<Access>,
-    pub(super) memory: Budget,
     pub(super) unpacker: Rc<Unpacker>,
     /// Rings when a fetch ends.
     pub(super) bell: Rc<Notify>,
@@ -143,12 +142,12 @@ impl Shared {
             tokio::time::sleep(connection.throttled_for()).await;
         }
 
-        let fetched = match means.memory.take(if pace == Pace::Prompt { bytes_max } else { 0 }) {
+        let fetched = match means.access.memory.take(if pace == Pace::Prompt { bytes_max } else { 0 }) {
             Ok(reserved) => {
                 let reserved = Cell::new(Some(reserved));
                 let pay = |size_bytes| {
                     drop(reserved.take());
-                    means.memory.take(size_bytes)
+                    means.access.memory.take(size_bytes)
                 };
                 connection.fetch_paid(request, FETCH_VERSION, pay).await?
             }

@@ -25,6 +25,8 @@ use crate::limits::{INSTANCE_PARTITIONS_MAX, RETRY_PAUSE};
 /// The partitions of a dead node's instances move after this.
 const SESSION_TIMEOUT_MS: i32 = 10_000;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// The memory of a topic in an assignment, besides its name.
+const NAME_BYTES: usize = 96;
 /// A pattern is matched on the proxy's thread.
 const MATCHING_TIME_MAX: Duration = Duration::from_millis(500);
 
@@ -159,7 +161,11 @@ impl Member {
         let session_timeout = self.session_timeout();
         let user_data = self.instance.horizon.borrow().user_data(self.subscription.borrow().digest);
         self.participant = self.participant();
-        let joined = self.participant.join(&topics, user_data, session_timeout).await?;
+        let mut joined = self.participant.join(&topics, user_data, session_timeout).await?;
+        // Other members have chosen these names, and they stay for the whole generation.
+        joined.partitions.retain(|_, indexes| !indexes.is_empty());
+        let names = joined.partitions.keys().chain(joined.counts.keys());
+        let _memory = self.instance.access.memory.take(names.map(|name| NAME_BYTES + name.len()).sum())?;
 
         // The offsets can take long, for example while a transaction commits them.
         let serve = async {

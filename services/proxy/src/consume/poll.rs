@@ -1,7 +1,9 @@
 //! `GET …/records` of an instance.
 
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use futures::FutureExt as _;
 use hyper::header::ACCEPT;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_service::http::media_types;
@@ -45,9 +47,22 @@ pub(crate) async fn get(call: &Call) -> Result<Reply> {
     let mut delay = None;
     while instance.polls.get() == number {
         instance.used.set(Instant::now());
-        let page = look(&mut state, Room { bytes, records: PAGE_RECORDS_MAX }).await?;
-        delay = unsettled_start(&instance, &mut state, !page.is_empty()).await?;
-        if delay.is_none() && !page.is_empty() {
+        let mut page = look(&mut state, Room { bytes, records: PAGE_RECORDS_MAX }).await?;
+        let has_records = !page.is_empty();
+        delay = {
+            let mut settling = pin!(unsettled_start(&instance, &mut state, has_records));
+            if let Some(settled) = settling.as_mut().now_or_never() {
+                settled?
+            } else {
+                // The page is not paid for yet, so it waits for no commit.
+                page.clear();
+                settling.await?
+            }
+        };
+        if delay.is_none() && has_records {
+            if page.is_empty() {
+                continue;
+            }
             return deliver(call, &mut state, format, page).await;
         }
         drop(page);

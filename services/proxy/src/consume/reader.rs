@@ -70,10 +70,10 @@ impl Reader {
     pub(super) fn new(proxy: &Proxy, caller: &Caller, reset: Option<Start>, read_committed: bool) -> Self {
         let mut config = Config { reset, ..Config::default() };
         config.limits.read_committed = read_committed;
-        let access = Rc::new(Access::new(&proxy.broker, caller));
+        let access = Rc::new(Access::new(&proxy.broker, proxy.unread.clone(), caller));
         let unpacker = Rc::clone(&proxy.unpacker);
         Self {
-            means: Rc::new(Means { access, memory: proxy.unread.clone(), unpacker, bell: Rc::default() }),
+            means: Rc::new(Means { access, unpacker, bell: Rc::default() }),
             routing: Routing::new(config),
             lanes: BTreeMap::new(),
             starved: BTreeMap::new(),
@@ -127,8 +127,9 @@ impl Reader {
     /// Replaces the partitions. One that stays keeps its position, unless `starts` has another.
     pub(super) fn assign(&mut self, places: Vec<Place>, starts: &Positions) -> Result<()> {
         check_partition_count(places.len())?;
-        self.memory =
-            (!places.is_empty()).then(|| self.means.memory.take(places.len() * PARTITION_MEMORY_BYTES)).transpose()?;
+        self.memory = (!places.is_empty())
+            .then(|| self.means.access.memory.take(places.len() * PARTITION_MEMORY_BYTES))
+            .transpose()?;
 
         let mut before = std::mem::take(&mut self.routing.cursors);
         for place in BTreeSet::from_iter(places) {
