@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
-use thalweg_client::Result;
+use thalweg_client::{Error, Result};
 use thalweg_protocol::ErrorCode;
 
 /// A quota can also refuse an item on its own, because of earlier requests. The connection waits after each refusal.
@@ -92,7 +92,7 @@ impl<'a, I, T> Pieces<'a, I, T> {
         let is_alone = piece.len() == 1;
         let mut excess = Vec::new();
         for (position, outcome) in piece.into_iter().zip(outcomes) {
-            let code = outcome.as_ref().err().and_then(thalweg_client::Error::code);
+            let code = outcome.as_ref().err().and_then(Error::code);
             if code.is_some_and(|code| self.deserves_repetition(position, code, is_alone)) {
                 excess.push(position);
             } else {
@@ -131,6 +131,12 @@ impl<'a, I, T> Pieces<'a, I, T> {
         }
         self.into_outcomes()
     }
+}
+
+/// The outcome of an item that a response lacks. It may or may not have changed.
+pub fn omitted(context: String) -> Result<()> {
+    let message = Some("the response omits it".to_owned());
+    Err(Error::Refused { context, code: ErrorCode::UnknownServerError.code(), message })
 }
 
 /// The outcome of a list of one item.

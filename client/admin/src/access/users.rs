@@ -14,7 +14,7 @@ use thalweg_protocol::scram::{Credential, Mechanism};
 use uuid::Uuid;
 
 use super::await_all;
-use crate::lists::{Limits, Pieces};
+use crate::lists::{Limits, Pieces, omitted};
 use crate::{Error, Result, nodes};
 
 /// With their numbers in Kafka's protocol.
@@ -233,11 +233,11 @@ async fn alter_piece(
 
     let by_user: BTreeMap<_, _> = results.iter().map(|result| (result.user.as_str(), result)).collect();
     let outcomes = turns.iter().map(|turn| {
-        let Some(result) = by_user.get(turn.user) else { return Ok(()) };
         let what = match turn.edit {
             Edit::Import(_) => format!("cannot import the {} keys of user `{}`", turn.mechanism.name(), turn.user),
             Edit::Set(_) | Edit::Delete(_) => format!("cannot change user `{}`", turn.user),
         };
+        let Some(result) = by_user.get(turn.user) else { return omitted(what) };
         check_with_message(&what, result.error_code, result.error_message.as_deref())
     });
     Ok(outcomes.collect())

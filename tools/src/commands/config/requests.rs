@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use thalweg_admin::expiry::DESCRIPTION_LIMITS;
-use thalweg_admin::lists::{Limits, Pieces, only};
+use thalweg_admin::lists::{Limits, Pieces, omitted, only};
 use thalweg_client::{Brokers as _, To, block_on, check_with_message, text};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -149,8 +149,10 @@ fn alter_piece(
     let by_resource: HashMap<_, _> =
         results.map(|result| ((result.resource_type, result.resource_name.to_string()), result)).collect();
     let outcomes = alterations.iter().map(|Alteration { resource, .. }| {
-        let Some(result) = by_resource.get(&(resource.kafka_type(), resource.kafka_name())) else { return Ok(()) };
         let what = format!("cannot change the settings of {resource}");
+        let Some(result) = by_resource.get(&(resource.kafka_type(), resource.kafka_name())) else {
+            return omitted(what);
+        };
         check_with_message(&what, result.error_code, result.error_message.as_deref())
     });
     Ok(outcomes.collect())
