@@ -77,3 +77,10 @@ fn thousands_of_partitions_are_led_after_a_restart_and_listed_in_slices() {
     let written = client.ask(9, &produce(0, 1));
     assert!(written.responses[0].partition_responses.iter().all(|result| result.error_code == 0));
 }
+
+#[test]
+fn one_request_creates_no_two_topics_whose_names_collide() {
+    let broker = Broker::start(Options::default());
+    let refusal = thalweg_testkit::try_operate(broker.bootstrap(), "topic create x.y x_y").unwrap_err();
+    assert!(refusal.contains("collides with existing topic: x.y"), "{refusal}");
+}
