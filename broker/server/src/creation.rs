@@ -61,12 +61,11 @@ pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
         let message = format!("The name {name} is reserved for the audit log; see thalweg.audit.topic.enable.");
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
     }
-    image.colliding_topic(name).map_or(Ok(()), |other| Err(collision(name, other)))
-}
-
-/// The refusal of a name that differs from another only in `.` and `_`.
-pub fn collision(name: &str, other: &str) -> Refused {
-    Refused::new(ErrorCode::InvalidTopicException, format!("Topic '{name}' collides with existing topic: {other}"))
+    if let Some(other) = image.colliding_topic(name) {
+        let message = format!("Topic '{name}' collides with existing topic: {other}");
+        return Err(Refused::new(ErrorCode::InvalidTopicException, message));
+    }
+    Ok(())
 }
 
 /// Assigns `factor` brokers to each of `count` additional partitions. `topic` is `None` for a new topic.

@@ -7,7 +7,7 @@ use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicPro
 use thalweg_protocol::messages::{DescribeProducersRequest, MetadataRequest, ProduceRequest, TopicName};
 use thalweg_protocol::records::{BatchBuilder, Compression};
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
-use thalweg_testkit::{Broker, Cluster, Options, operate, try_operate};
+use thalweg_testkit::{Cluster, Options, operate};
 
 use crate::asker::string;
 use crate::wire::{Client, PATIENCE};
@@ -76,11 +76,4 @@ fn thousands_of_partitions_are_led_after_a_restart_and_listed_in_slices() {
     }
     let written = client.ask(9, &produce(0, 1));
     assert!(written.responses[0].partition_responses.iter().all(|result| result.error_code == 0));
-}
-
-#[test]
-fn one_request_creates_no_two_topics_whose_names_collide() {
-    let broker = Broker::start(Options::default());
-    let refusal = try_operate(broker.bootstrap(), "topic create x.y x_y").unwrap_err();
-    assert!(refusal.contains("collides with existing topic: x.y"), "{refusal}");
 }

@@ -286,7 +286,7 @@ impl ClusterImage {
 }
 
 /// `.` and `_` are the same in the names of Kafka's metrics. `None` for a name with neither.
-pub fn metric_name(topic: &str) -> Option<String> {
+fn metric_name(topic: &str) -> Option<String> {
     topic.contains(['.', '_']).then(|| topic.replace('.', "_"))
 }
 

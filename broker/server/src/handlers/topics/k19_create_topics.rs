@@ -16,7 +16,6 @@ use thalweg_model::config::alter;
 use thalweg_model::config::describe::{self, Wanted};
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
-use thalweg_model::metadata::metric_name;
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -126,7 +125,6 @@ fn plan(view: &View, request: &CreateTopicsRequest, mut placer: Placer) -> Plan 
     }
     let may_create_all = view.is_allowed_to_cluster(Operation::Create);
     let mut room = PARTITIONS_PER_REQUEST_MAX;
-    let mut by_metric_name = HashMap::new();
 
     let mut plan = Plan { results: Vec::with_capacity(occurrences.len()), accepted: Vec::new() };
     for topic in &request.topics {
@@ -138,11 +136,6 @@ fn plan(view: &View, request: &CreateTopicsRequest, mut placer: Placer) -> Plan 
             }
             Some(_) => Err(Refused::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
         };
-        let checked = checked.and_then(|new| {
-            let Some(key) = metric_name(&new.name) else { return Ok(new) };
-            let first: &TopicName = by_metric_name.entry(key).or_insert(&topic.name);
-            if *first == topic.name { Ok(new) } else { Err(creation::collision(&new.name, first)) }
-        });
         match checked {
             Ok(new) => {
                 let result = success(view, topic, &new);
