@@ -14,6 +14,7 @@ use thalweg_reactor::{join_all, sleep, within};
 
 use super::{ClusterHost, Controller, ControllerError};
 use crate::peer::ask_question;
+use crate::question::metadata::Settling;
 use crate::question::{Question, Reply};
 
 /// Names share these slots by their hashes. A shared slot can only make a creation wait needlessly.
@@ -71,7 +72,7 @@ impl Deletions {
 impl Controller {
     /// Waits until no node takes a name that the commands create for a deleted topic.
     ///
-    /// A node that is down is awaited only shortly after the deletion, until its partitions have other leaders.
+    /// A node that is down for all others is awaited only shortly after the deletion, until its partitions have other leaders.
     pub(super) async fn await_deletions(
         &self,
         host: &impl ClusterHost,
@@ -84,14 +85,15 @@ impl Controller {
         let deadline = Instant::now() + DELETION_SPREAD_TIME_MAX;
         while let Some(deletion) = self.deletions.awaited_by(commands) {
             let is_recent = deletion.applied_at.is_some_and(|at| at.elapsed() < DELETION_SPREAD_TIME_MAX);
-            let mut nodes: Vec<NodeId> = self.image.borrow().brokers.keys().copied().map(NodeId).collect();
-            nodes.retain(|node| is_recent || !host.is_node_down(*node));
+            let nodes: Vec<NodeId> = self.image.borrow().brokers.keys().copied().map(NodeId).collect();
+            let (awaited, absent): (Vec<_>, Vec<_>) =
+                nodes.into_iter().partition(|node| is_recent || !host.is_node_down(*node));
 
-            let answers = join_all(nodes.iter().map(|node| has_node_settled(host, *node, deletion.version))).await;
-            let lagging = nodes.into_iter().zip(answers).find(|(_, has_settled)| !has_settled);
-            match lagging {
+            let settling = Settling { version: deletion.version, absent: absent.iter().map(|node| node.0).collect() };
+            let answers = join_all(awaited.into_iter().map(|node| ask_node(host, node, &settling))).await;
+            match answers.into_iter().flatten().next() {
                 None => self.deletions.spread_version.update(|spread| spread.max(deletion.version)),
-                Some((node, _)) if Instant::now() >= deadline => return Err(ControllerError::Lagging(node)),
+                Some(node) if Instant::now() >= deadline => return Err(ControllerError::Lagging(node)),
                 Some(_) => sleep(CONTROLLER_SEARCH_INTERVAL).await,
             }
         }
@@ -99,16 +101,26 @@ impl Controller {
     }
 }
 
-async fn has_node_settled(host: &impl ClusterHost, node: NodeId, version: u64) -> bool {
+/// The result of [`find_lagging`] on a node. One that does not answer lags itself.
+async fn ask_node(host: &impl ClusterHost, node: NodeId, settling: &Settling) -> Option<NodeId> {
     if node == host.node().config.node_id {
-        return has_settled(host, version).await;
+        return find_lagging(host, settling).await;
     }
-    matches!(ask_question(host, node, Question::Settled(version), 2 * PEER_SILENCE_MAX).await, Ok(Reply::Done))
+    match ask_question(host, node, Question::Settled(settling.clone()), 2 * PEER_SILENCE_MAX).await {
+        Ok(Reply::Done) => None,
+        Ok(Reply::Lagging(lagging)) => Some(NodeId(lagging)),
+        _ => Some(node),
+    }
 }
 
-/// Whether all cores of this node have applied this version of the metadata, after a short wait.
-pub async fn has_settled(host: &impl ClusterHost, version: u64) -> bool {
-    matches!(within(PEER_SILENCE_MAX, host.settle(version)).await, Some(Ok(())))
+/// This node, if a core still lacks the version after a short wait. Or an absent node that this one can reach, and
+/// that can therefore still lead partitions.
+pub async fn find_lagging(host: &impl ClusterHost, settling: &Settling) -> Option<NodeId> {
+    let has_settled = matches!(within(PEER_SILENCE_MAX, host.settle(settling.version)).await, Some(Ok(())));
+    if !has_settled {
+        return Some(host.node().config.node_id);
+    }
+    settling.absent.iter().copied().map(NodeId).find(|node| host.is_node_up(*node))
 }
 
 #[cfg(test)]

@@ -48,6 +48,14 @@ pub(crate) struct Change {
     pub(crate) what: String,
 }
 
+/// A version of the metadata that all nodes must have applied.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Settling {
+    pub(crate) version: u64,
+    /// The nodes that the sender takes for down, and so does not ask.
+    pub(crate) absent: Vec<i32>,
+}
+
 /// The limit that a proposal exceeds. None of its commands was applied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]

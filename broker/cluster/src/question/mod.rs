@@ -25,7 +25,7 @@ use crate::identity::ClusterIdentity;
 use crate::question::lag::{Backlog, Position};
 use crate::question::load::{NodeLoad, Space};
 use crate::question::members::{Hello, Joining, Placing};
-use crate::question::metadata::{Excess, MetadataHere, QuorumState};
+use crate::question::metadata::{Excess, MetadataHere, QuorumState, Settling};
 use crate::question::share::{ShareQuestion, ShareReply};
 use crate::question::transactions::{Marking, Vouching};
 
@@ -39,7 +39,7 @@ pub enum Question {
     /// Apply these commands. Sent to the controller's leader.
     Propose(#[serde(deserialize_with = "json::commands")] Vec<Command>),
     /// Check that all cores have applied this version of the metadata. Requires cluster level 7.
-    Settled(u64),
+    Settled(Settling),
     /// Announce the current leaders of these partitions.
     Leaders(Vec<LeaderNotice>),
     Vouch(Vouching),
@@ -108,7 +108,7 @@ pub enum Reply {
     Undecided,
     /// The commands exceed a limit. Requires cluster level 7.
     Exceeded(Excess),
-    /// This node has not applied the deletion of a topic whose name the commands take. Requires cluster level 7.
+    /// The node that may not have applied a topic's deletion. Requires cluster level 7.
     Lagging(i32),
     Quorum(QuorumState),
     /// Milliseconds of Unix time.

@@ -34,8 +34,9 @@ impl Core {
     pub(crate) async fn answer_question(self, question: Question) -> Reply {
         match question {
             Question::Hello => Reply::Hello(self.shared.hello()),
-            Question::Settled(version) if deletions::has_settled(&self, version).await => Reply::Done,
-            Question::Settled(_) => Reply::Refused("this node has not applied that version".to_owned()),
+            Question::Settled(settling) => {
+                deletions::find_lagging(&self, &settling).await.map_or(Reply::Done, |node| Reply::Lagging(node.0))
+            }
             Question::Leaders(notices) => Reply::Unknown(leaders::learn_leaders(&self, &notices)),
             Question::Vouch(vouching) => Reply::Codes(self.vouch(vouching).await),
             Question::Transactions { group, open } => match self.transaction_statuses(GroupId(group), open).await {
