@@ -70,6 +70,11 @@ impl Following {
 }
 
 impl StateKey {
+    /// A copy for the shard's maps. A clone would keep the whole request that the group's id is a slice of.
+    pub(super) fn owned(&self) -> Self {
+        Self { group: crate::own(&self.group), ..*self }
+    }
+
     /// The forks of the key's partition.
     pub fn forks<'a>(&self, image: &'a ClusterImage) -> Option<&'a Forks> {
         Some(&image.topic_by_id(self.topic)?.partition(PartitionIndex(self.partition))?.forks)

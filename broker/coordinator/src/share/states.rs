@@ -32,7 +32,7 @@ impl States {
         let before = match state {
             Some(state) => {
                 self.size_bytes += size_of_state(key, &state);
-                self.by_key.insert(key.clone(), state)
+                self.by_key.insert(key.owned(), state)
             }
             None => self.by_key.remove(key),
         };
@@ -63,5 +63,23 @@ impl Deref for States {
 
     fn deref(&self) -> &Self::Target {
         &self.by_key
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_protocol::StrBytes;
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_stored_key_keeps_no_part_of_its_request() {
+        let key = StateKey { group: StrBytes::from_string("jobs".to_owned()), topic: Uuid::nil(), partition: 0 };
+        let mut states = States::default();
+        states.set(&key, Some(State::default()));
+
+        let shares_bytes: Vec<_> = states.keys().map(|stored| stored.group.as_ptr() == key.group.as_ptr()).collect();
+        assert_eq!(shares_bytes, [false]);
     }
 }

@@ -22,7 +22,7 @@ impl Snapshots {
     /// Tracks a record that has become durable.
     pub(super) fn note(&mut self, record: &Record, offset: KafkaOffset) {
         match record {
-            Record::Snapshot(key, Some(_)) => drop(self.0.insert(key.clone(), offset)),
+            Record::Snapshot(key, Some(_)) => drop(self.0.insert(key.owned(), offset)),
             Record::Snapshot(key, None) => drop(self.0.remove(key)),
             Record::Update(..) | Record::Other(_) => {}
         }
