@@ -83,7 +83,8 @@ async fn set_start_offsets(core: &Core, reset: &GroupReset) -> Result<(), ErrorC
     let results = join_bounded(asks.iter().map(async |(key, ask)| core.share_state(key, ask.clone()).await)).await;
     // A reload releases the records that members hold, so it must not follow a link's write that has changed nothing.
     if results.is_empty() || results.iter().any(|result| !matches!(result, Ok(Some(_)))) {
-        core.reload_share_group(&group, None).await;
+        // A leader that misses this learns of the new epoch at its next write.
+        let _ = core.reload_share_group(&group, None, &[]).await;
     }
     results.into_iter().try_for_each(|result| result.map(drop))
 }

@@ -11,11 +11,12 @@ use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::{NodeId, StrBytes};
+use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
 use thalweg_reactor::{join_all, sleep};
 use uuid::Uuid;
 
 use super::{locate, share_queries};
+use crate::clients::share_sessions::TopicIndex;
 use crate::cores::Core;
 
 /// Retries for a coordinator that is moving or loading, as in Kafka's `PersisterStateManager`.
@@ -103,11 +104,24 @@ impl Core {
         Ok(())
     }
 
-    /// Invalidates a group's in-memory state on all cores of all nodes. A node that misses this is down, or detects the
-    /// changed state epoch at its next write.
-    pub(crate) async fn reload_share_group(&self, group: &StrBytes, topic: Option<Uuid>) {
+    /// Makes all nodes drop their copies of a group's state. Fails if one that leads any of `partitions` may keep its copy.
+    ///
+    /// A change of the stored state needs this before and after. A leader with an old copy would skip records.
+    pub(crate) async fn reload_share_group(
+        &self,
+        group: &StrBytes,
+        topic: Option<Uuid>,
+        partitions: &[TopicIndex],
+    ) -> Result<(), ErrorCode> {
+        let image = self.image();
+        let find = |(topic, index): &TopicIndex| image.topic_by_id(*topic)?.partition(PartitionIndex(*index));
+        if partitions.iter().filter_map(find).any(|info| self.peers.leader_of(info).node.is_none()) {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+
         share_queries::reload_here(self, group, topic);
-        self.ask_all_of_shares(&ShareQuestion::Reload(group.to_string(), topic)).await;
+        let replies = self.ask_all_of_shares(&ShareQuestion::Reload(group.to_string(), topic)).await;
+        replies.into_iter().try_for_each(|reply| reply.map(drop))
     }
 
     /// Requests the end offsets of partitions that a peer leads.

@@ -3,6 +3,7 @@
 
 mod reads;
 mod reused_names;
+mod share_resets;
 
 use std::time::{Duration, Instant};
 

@@ -11,9 +11,9 @@ use crate::consumer::produce_request;
 use crate::wire::Client;
 
 /// It joins later, so it has no vote and the controller does not wait for it.
-const LAGGING: i32 = 4;
+pub(super) const LAGGING: i32 = 4;
 
-fn start_with_lagging_node() -> Cluster {
+pub(super) fn start_with_lagging_node() -> Cluster {
     let mut cluster = start();
     let node = cluster.prepare_another();
     *node.options_mut() = node.options_mut().clone().property("thalweg.wal.write.interval.us", 100_000);
@@ -22,7 +22,7 @@ fn start_with_lagging_node() -> Cluster {
     cluster
 }
 
-fn create(client: &mut Client, name: TopicName, node: i32) {
+pub(super) fn create(client: &mut Client, name: TopicName, node: i32) {
     let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![BrokerId(node)]);
     let topic = CreatableTopic::default().with_name(name).with_num_partitions(-1).with_replication_factor(-1);
     let topics = vec![topic.with_assignments(vec![replicas])];

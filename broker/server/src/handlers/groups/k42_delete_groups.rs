@@ -27,10 +27,14 @@ async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {
         return failed(code);
     }
     // Delete a share group's state first. If that fails, the group still exists and the client can retry.
-    if let Ok(false) = context.core.share_group_has_members(&id.0).await
-        && let Err(code) = share::forget(context, &id.0, None).await
-    {
-        return vec![DeletableGroupResult::default().with_group_id(id).with_error_code(code.code())];
+    let forgotten = match context.core.share_group_has_members(&id.0).await {
+        Ok(false) => share::forget(context, &id.0, None).await,
+        Ok(true) => Err(ErrorCode::NonEmptyGroup),
+        Err(ErrorCode::GroupIdNotFound) => Ok(()),
+        Err(code) => Err(code),
+    };
+    if let Err(code) = forgotten {
+        return failed(code);
     }
     let wanted = id.clone();
     let asked = groups::tell(context, &id.0, move |shard, caller, now| shard.delete_groups(&[wanted], caller, now));

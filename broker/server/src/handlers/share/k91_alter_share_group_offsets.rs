@@ -26,11 +26,9 @@ use crate::request::Context;
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
-    let response = AlterShareGroupOffsetsResponse::default();
-    if let Err(code) = check_or_new(&context, &request.group_id.0).await {
+    if let Err(code) = prepare(&context, &request.group_id.0).await {
         context.discard(request).await;
-        let message = StrBytes::from_static_str(code.name());
-        return response.with_error_code(code.code()).with_error_message(Some(message));
+        return failed(code);
     }
     // Topics run concurrently, so that they share a write to the drive.
     let altered = request.topics.iter().map(async |topic| {
@@ -60,19 +58,26 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
         let answer = AlterShareGroupOffsetsResponseTopic::default().with_topic_name(topic.topic_name.clone());
         responses.push(answer.with_topic_id(id.unwrap_or_default()).with_partitions(partitions));
     }
-    context.core.reload_share_group(&request.group_id.0, None).await;
-    share::note_begun(&context, &request.group_id.0, Vec::from_iter(begun), true).await;
+    let begun = Vec::from_iter(begun);
+    let reloaded = context.core.reload_share_group(&request.group_id.0, None, &begun).await;
+    share::note_begun(&context, &request.group_id.0, begun, true).await;
     context.discard(request).await;
-    response.with_responses(responses)
+    reloaded.map_or_else(failed, |()| AlterShareGroupOffsetsResponse::default().with_responses(responses))
 }
 
-/// Like [`check`], but accepts a group that does not exist yet.
-async fn check_or_new(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
+fn failed(code: ErrorCode) -> AlterShareGroupOffsetsResponse {
+    let message = StrBytes::from_static_str(code.name());
+    AlterShareGroupOffsetsResponse::default().with_error_code(code.code()).with_error_message(Some(message))
+}
+
+/// Like [`check`], but accepts a group that does not exist yet. The leaders drop their copies of its state.
+async fn prepare(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
     groups::check_is_client(context)?;
     match check(context, Operation::Read, group).await {
-        Err(ErrorCode::GroupIdNotFound) if share_queries::is_id_free_here(&context.core, group).await? => Ok(()),
-        checked => checked,
+        Err(ErrorCode::GroupIdNotFound) if share_queries::is_id_free_here(&context.core, group).await? => {}
+        checked => checked?,
     }
+    context.core.reload_share_group(group, None, &[]).await
 }
 
 /// The group must exist and be empty.
@@ -96,6 +101,10 @@ async fn alter(context: &Context, key: StateKey, start_offset: i64) -> Result<()
     let leader = context.core.peers.leader_of(found.ok_or(ErrorCode::UnknownTopicOrPartition)?);
     if start_offset < 0 {
         return Err(ErrorCode::InvalidRequest);
+    }
+    if leader.node.is_none() {
+        // An unreachable leader may keep its copy of the state.
+        return Err(ErrorCode::LeaderNotAvailable);
     }
     let ask = Ask::Initialize { state_epoch: None, start_offset, leader_epoch: leader.epoch.0 };
     context.core.share_state(&key, ask).await.map(drop)

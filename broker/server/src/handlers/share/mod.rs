@@ -245,8 +245,14 @@ where
 
 /// Deletes a group's share state on all nodes, for one topic or for all.
 pub async fn forget(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<(), ErrorCode> {
-    context.core.forget_share_states(group, topic).await?;
-    context.core.reload_share_group(group, topic).await;
+    let core = &context.core;
+    core.check_share_coordinators()?;
+    let stored = core.share_states(group).await?.into_iter().map(|(name, ..)| (name.topic, name.partition));
+    let partitions: Vec<TopicIndex> = stored.filter(|(id, _)| topic.is_none_or(|topic| topic == *id)).collect();
+
+    core.reload_share_group(group, topic, &partitions).await?;
+    core.forget_share_states(group, topic).await?;
+    core.reload_share_group(group, topic, &partitions).await?;
     if let Some(topic) = topic {
         let id = group.clone();
         note(context, group, move |shard, caller, now| shard.share_forgotten(&id, topic, caller, now)).await;
