@@ -9,6 +9,8 @@ use crate::loss::{Consent, Loss, LossKind};
 pub enum QuarantineRequest {
     /// The next page of entries, in the order of their paths.
     List { after: Option<String> },
+    /// The number of given-up logs that become entries once their partitions have all replicas again.
+    Pending,
     /// The base offsets of an entry's segments.
     Segments { path: String },
     /// The next piece of a segment.
@@ -24,6 +26,7 @@ pub enum QuarantineRequest {
 pub enum QuarantineReply {
     /// Empty after the last page.
     Entries(Vec<Quarantined>),
+    Pending(usize),
     Segments(Vec<i64>),
     /// In Base64. Empty at the segment's end.
     Piece(String),

@@ -26,6 +26,10 @@ pub enum Error {
     UnknownNode { node: i32, known: Vec<i32> },
     #[error("node {node} has records in its quarantine, which may be the last copies and would leave with it")]
     QuarantineNotEmpty { node: i32 },
+    #[error(
+        "node {node} has records that a recovery has given up, which may be the last copies and would leave with it"
+    )]
+    QuarantinePending { node: i32 },
 
     #[error("group `{group}` is in use: its state is {state}")]
     GroupInUse { group: String, state: String },

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::metadata::known;
-use thalweg_client::{Brokers, To, check, check_with_message};
+use thalweg_client::{Brokers, Error as ClientError, To, check, check_with_message};
 use thalweg_messages::admin::{AdminReply, AdminRequest, NodeDuty, NodeState, Redundancy, RefusingPartition};
 use thalweg_messages::quarantine::{QuarantineReply, QuarantineRequest};
 use thalweg_protocol::error::ErrorCode;
@@ -35,7 +35,7 @@ pub async fn all(brokers: &mut impl Brokers) -> Result<(String, Vec<DescribeClus
     Ok((answer.cluster_id.to_string(), nodes))
 }
 
-/// Fails if a node that is about to be removed has records in its quarantine. Those may be last copies.
+/// Fails if a node that is about to be removed has given-up records. Those may be last copies.
 ///
 /// A node that is down passes, because the same steps remove a dead one. So does a release without a quarantine.
 pub async fn check_quarantine_empty(brokers: &mut impl Brokers, node: i32) -> Result<()> {
@@ -43,17 +43,23 @@ pub async fn check_quarantine_empty(brokers: &mut impl Brokers, node: i32) -> Re
         return Ok(());
     }
 
-    let request = AdminRequest::Quarantine(QuarantineRequest::List { after: None });
-    match brokers.call_admin(To::Node(node), &request).await {
-        Ok(Some(AdminReply::Quarantine(QuarantineReply::Entries(entries)))) if !entries.is_empty() => {
-            Err(Error::QuarantineNotEmpty { node })
+    // In this order, a log that becomes an entry meanwhile is seen.
+    for request in [QuarantineRequest::Pending, QuarantineRequest::List { after: None }] {
+        let reply = match brokers.call_admin(To::Node(node), &AdminRequest::Quarantine(request)).await {
+            Ok(Some(reply)) => unless_refused(reply),
+            Ok(None) | Err(ClientError::Connect { .. } | ClientError::UnknownBroker { .. }) => return Ok(()),
+            Err(error) => return Err(error.into()),
+        };
+        match reply {
+            Ok(AdminReply::Quarantine(QuarantineReply::Pending(1..))) => return Err(Error::QuarantinePending { node }),
+            Ok(AdminReply::Quarantine(QuarantineReply::Entries(entries))) if !entries.is_empty() => {
+                return Err(Error::QuarantineNotEmpty { node });
+            }
+            Ok(_) | Err(Error::Refused { code: ErrorCode::InvalidRequest, .. }) => {}
+            Err(error) => return Err(error),
         }
-        Ok(Some(AdminReply::Refused { code, message })) if code != ErrorCode::InvalidRequest.code() => {
-            Err(Error::Refused { code: ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError), message })
-        }
-        Ok(_) | Err(thalweg_client::Error::Connect { .. } | thalweg_client::Error::UnknownBroker { .. }) => Ok(()),
-        Err(error) => Err(error.into()),
     }
+    Ok(())
 }
 
 /// For brokers before Kafka 2.8.

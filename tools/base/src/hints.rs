@@ -24,6 +24,9 @@ impl From<Error> for Failure {
             Error::QuarantineNotEmpty { node } => plain
                 .with_code(ErrorCode::PolicyViolation)
                 .hint(format!("save them with `thalweg quarantine read`, and then run: thalweg quarantine empty --node {node}")),
+            Error::QuarantinePending { .. } => plain
+                .with_code(ErrorCode::PolicyViolation)
+                .hint("they enter its quarantine once their partitions have all replicas again; see `thalweg cluster health`"),
             Error::GroupInUse { group, .. } => plain
                 .with_code(ErrorCode::NonEmptyGroup)
                 .hint(format!("stop its members first: `thalweg group describe {group}` lists them")),

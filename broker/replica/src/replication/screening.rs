@@ -111,3 +111,10 @@ pub fn screen(host: &impl ReplicaHost, image: &ClusterImage) {
     host.take_turn_now();
     host.note_screened(image.generation);
 }
+
+impl super::ReplicaSet {
+    /// The closed logs of other incarnations, which are kept in case the current replicas fail.
+    pub fn fenced_count(&self) -> usize {
+        self.screening.fenced.borrow().len()
+    }
+}

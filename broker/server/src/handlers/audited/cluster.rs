@@ -67,7 +67,10 @@ fn quarantine_entry(request: &QuarantineRequest, this_node: i32) -> Option<Entry
         }
         QuarantineRequest::Offer { path } => Some(on("quarantine.offer", path)),
         QuarantineRequest::Delete { path, accept, .. } => Some(with_consent(on("quarantine.delete", path), accept)),
-        QuarantineRequest::List { .. } | QuarantineRequest::Segments { .. } | QuarantineRequest::Read { .. } => None,
+        QuarantineRequest::List { .. }
+        | QuarantineRequest::Pending
+        | QuarantineRequest::Segments { .. }
+        | QuarantineRequest::Read { .. } => None,
     }
 }
 

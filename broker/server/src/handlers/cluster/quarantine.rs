@@ -1,5 +1,6 @@
 //! The admin API's requests for this node's quarantine. A path is only ever compared with those of the entries.
 
+use std::future::ready;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
@@ -11,6 +12,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::join_all;
 use thalweg_replica::replication::reconcile::is_better_than_replica;
 use thalweg_replica::replication::recovery::has_leader;
 use thalweg_storage::StorageError;
@@ -18,6 +20,7 @@ use thalweg_storage::io::{Disk, OpenMode, direct_disk};
 use thalweg_storage::quarantine::{self, Entry, span_of};
 use uuid::Uuid;
 
+use crate::cores::Core;
 use crate::refused::Refused;
 use crate::request::Context;
 
@@ -27,7 +30,7 @@ const PIECE_BYTES: usize = 512 << 10;
 /// The right to the cluster. An entry may stem from an earlier topic of its name, so the topic's right is not enough.
 pub(super) const fn operation(request: &QuarantineRequest) -> Operation {
     match request {
-        QuarantineRequest::List { .. } => Operation::Describe,
+        QuarantineRequest::List { .. } | QuarantineRequest::Pending => Operation::Describe,
         _ => Operation::Alter,
     }
 }
@@ -42,6 +45,7 @@ pub(super) async fn answer(context: &Context, request: QuarantineRequest) -> Res
 
     match request {
         QuarantineRequest::List { after } => list(context, disk, after.as_deref()).await.map(QuarantineReply::Entries),
+        QuarantineRequest::Pending => count_fenced(&context.core).await.map(QuarantineReply::Pending),
         QuarantineRequest::Segments { path } => {
             let entry = find_entry(context, disk, &path, Operation::Read).await?;
             let bases = entry.segments(disk).await.map_err(failed)?;
@@ -58,6 +62,12 @@ pub(super) async fn answer(context: &Context, request: QuarantineRequest) -> Res
             delete(context, disk, &path, size_bytes, &accept).await.map(|()| QuarantineReply::Done)
         }
     }
+}
+
+async fn count_fenced(core: &Core) -> Result<usize, Refused> {
+    let counts = core.cores().map(|owner| core.on(owner, |owner| ready(owner.replicas.fenced_count())));
+    let total: Result<usize, _> = join_all(counts).await.into_iter().sum();
+    total.map_err(|stopping| Refused::new(ErrorCode::BrokerNotAvailable, stopping.to_string()))
 }
 
 enum Item {
