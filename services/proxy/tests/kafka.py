@@ -66,7 +66,7 @@ class Kafka:
         assert magic == 2
         return producer_id
 
-    def join(self, group, topics):
+    def join(self, group, topics, session_ms=6000):
         """Waits for one rebalance as a member whose session then ends. librdkafka would remove repeated topics."""
 
         def text(value):
@@ -74,7 +74,7 @@ class Kafka:
 
         subscription = struct.pack(">hi", 0, len(topics)) + b"".join(map(text, topics)) + struct.pack(">i", -1)
         header = struct.pack(">hhih", 11, 0, 0, 0)
-        member = text(group) + struct.pack(">i", 6000) + text("") + text("consumer")
+        member = text(group) + struct.pack(">i", session_ms) + text("") + text("consumer")
         protocols = struct.pack(">i", 1) + text("range") + struct.pack(">i", len(subscription)) + subscription
         request = header + member + protocols
         with socket.create_connection(tuple(self.bootstrap.split(":")), PATIENCE_SECONDS) as connection:

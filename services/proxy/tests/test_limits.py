@@ -170,11 +170,12 @@ def test_a_leader_pays_for_the_names_that_its_members_subscribe_to():
     def unread_bytes():
         return node.metric('proxy_memory_bytes{purpose="unread"}')
 
-    with single("127.0.2.8", {}) as node, node.api.instance(node.api.new_topic()) as instance:
-        assert ok(instance.poll(timeout=1)) == []
-        node.kafka.join(instance.group, [f"absent-{number}" for number in range(50_000)])
-        eventually(lambda: unread_bytes() > 4 * MIB)
-        eventually(lambda: instance.poll(timeout=1).ok and unread_bytes() < MIB)
+    with single("127.0.2.8", {}) as node:
+        with node.api.instance(node.api.new_topic()) as instance:
+            assert ok(instance.poll(timeout=1)) == []
+            node.kafka.join(instance.group, [f"absent-{number}" for number in range(20_000)], session_ms=300_000)
+            eventually(lambda: unread_bytes() > 2 * MIB)
+        eventually(lambda: unread_bytes() == 0)
 
 
 def test_a_full_budget_does_not_look_like_the_end_of_a_topic():

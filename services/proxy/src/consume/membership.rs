@@ -162,6 +162,7 @@ impl Member {
         let user_data = self.instance.horizon.borrow().user_data(self.subscription.borrow().digest);
         self.participant = self.participant();
         let mut joined = self.participant.join(&topics, user_data, session_timeout).await?;
+        joined.is_seamless &= self.has_taken_over.take();
         // Other members have chosen these names, and they stay for the whole generation.
         joined.partitions.retain(|_, indexes| !indexes.is_empty());
         let names = joined.partitions.keys().chain(joined.counts.keys());
@@ -181,7 +182,6 @@ impl Member {
     }
 
     async fn take_over(&self, joined: &Joined, topics: &[String]) -> Result<()> {
-        let is_seamless = self.has_taken_over.take() && joined.is_seamless;
         check_partition_count(joined.partitions.values().map(Vec::len).sum())?;
         let places =
             joined.partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| Place::new(topic, *index)));
@@ -190,7 +190,7 @@ impl Member {
         let mut committed = retrying(async || committed_positions(&self.participant(), &places).await).await?;
 
         let mut state = self.instance.lock().await?;
-        committed.retain(|place, _| !(is_seamless && state.reader.has(place)));
+        committed.retain(|place, _| !(joined.is_seamless && state.reader.has(place)));
         self.instance.take_over(&mut state, places, committed)?;
         self.has_taken_over.set(true);
         if self.topics()? != topics {
