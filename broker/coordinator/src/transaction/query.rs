@@ -73,9 +73,10 @@ impl TransactionShard {
             return self.describe_copied(id).ok_or(ErrorCode::TransactionalIdNotFound);
         };
         let current = &transaction.current;
+        let (producer, state) = self.visible_state(id, current);
         Ok(Described {
-            producer: current.producer,
-            state: current.state,
+            producer,
+            state,
             timeout_ms: current.timeout_ms,
             started_at: current.started_at,
             partitions: current.partitions.iter().cloned().collect(),
@@ -95,16 +96,13 @@ impl TransactionShard {
     pub fn list(&self, filter: &Filter, positions: Range<usize>, now: Now) -> Result<Vec<Listed>, ErrorCode> {
         self.check_serving()?;
         let page = self.transactions.values().skip(positions.start).take(positions.len());
-        let passing = page.filter(|transaction| {
-            let current = &transaction.current;
-            filter.passes(current.state, current.producer.id, current.started_at, now.date)
-        });
-        let listed = passing.map(|transaction| Listed {
-            id: transaction.id.clone(),
-            producer_id: transaction.current.producer.id,
-            state: transaction.current.state,
-        });
-        let mut listed: Vec<Listed> = listed.collect();
+        let mut listed = Vec::new();
+        for transaction in page {
+            let (producer, state) = self.visible_state(&transaction.id, &transaction.current);
+            if filter.passes(state, producer.id, transaction.current.started_at, now.date) {
+                listed.push(Listed { id: transaction.id.clone(), producer_id: producer.id, state });
+            }
+        }
 
         if positions.start == 0 {
             let passes = |copied: &Listed| filter.passes(copied.state, copied.producer_id, TimestampMs::NONE, now.date);

@@ -129,6 +129,18 @@ impl Commits {
         records
     }
 
+    /// Whether a transactional id's record shows a commit that a rewind or a restore has withdrawn.
+    fn has_withdrawn(&self, id: &str, record: &Metadata) -> bool {
+        if record.state != State::CompleteCommit {
+            return false;
+        }
+
+        let (producer, epoch) = committer(record);
+        let Some(copied) = self.copied.get(id, producer) else { return false };
+        let is_back = copied.outcome == CommitOutcome::Committed && copied.epoch == epoch;
+        !is_back && self.own.get(id, producer).is_none()
+    }
+
     fn newest_copied(&self, id: &str) -> Option<&Commit> {
         self.copied.of_id(id).filter(|commit| commit.outcome == CommitOutcome::Committed).last()
     }
@@ -243,6 +255,18 @@ impl TransactionShard {
             && committer(current) == (producer.id, producer.epoch.0)
             && commit.outcome == CommitOutcome::Committed
             && is_history_known
+    }
+
+    /// The producer and the state that an operator sees, who picks Flink's checkpoint by them.
+    /// A withdrawn commit gives way to the id's copied one, or else leaves the id empty.
+    pub(super) fn visible_state(&self, id: &str, current: &Metadata) -> (Producer, State) {
+        if !self.commits.has_withdrawn(id, current) {
+            return (current.producer, current.state);
+        }
+        match self.describe_copied(id) {
+            Some(copied) => (copied.producer, copied.state),
+            None => (current.producer, State::Empty),
+        }
     }
 
     /// For a transactional id that has no producer in this cluster.

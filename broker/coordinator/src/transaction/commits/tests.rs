@@ -4,6 +4,7 @@ use bytes::Bytes;
 use thalweg_protocol::StrBytes;
 
 use super::*;
+use crate::transaction::query::Filter;
 use crate::transaction::{ReplyToken, Response, TopicPartition, TransactionConfig};
 
 use TransactionVersion::{V0, V2};
@@ -171,6 +172,41 @@ fn a_rewind_withdraws_an_own_commit_until_it_is_copied_back() {
     assert!(site.commit("sink", producer, V0).is_ok());
     let next = site.transact("sink", V0);
     assert!(site.commit("sink", next, V0).is_ok());
+}
+
+#[test]
+fn a_withdrawn_commit_is_not_shown_as_complete() {
+    let shown = |site: &Site| {
+        let described = site.shard.describe("sink").unwrap();
+        let filter = Filter { states: Some([described.state].into()), ..Filter::default() };
+        let listed = Listed { id: own("sink"), producer_id: described.producer.id, state: described.state };
+        assert_eq!(site.shard.list(&filter, 0..10, now()).unwrap(), [listed]);
+        (described.producer.id, described.state)
+    };
+
+    for version in [V0, V2] {
+        let mut east = Site::new(10);
+        let mut west = Site::new(20);
+        let rehearsed = west.transact("sink", version);
+        let commits = west.commits();
+
+        west.withdraw(&["orders"]);
+        assert_eq!(shown(&west), (rehearsed.id, State::Empty));
+        west.restart();
+        assert_eq!(shown(&west), (rehearsed.id, State::Empty));
+
+        // Production reaches the same checkpoint.
+        let real = east.transact("sink", version);
+        west.copy(east.commits());
+        assert_eq!(shown(&west), (real.id, State::CompleteCommit));
+
+        west.copy(commits);
+        assert_eq!(shown(&west), (rehearsed.id, State::CompleteCommit));
+
+        west.withdraw(&["orders"]);
+        let later = west.transact("sink", version);
+        assert_eq!(shown(&west), (later.id, State::CompleteCommit));
+    }
 }
 
 #[test]
