@@ -1,7 +1,9 @@
 //! A link's requests to a Thalweg source.
 
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 
+use thalweg_client::metadata;
 use thalweg_client::offsets::Moment;
 use thalweg_messages::link::{
     Claim, ClaimRequest, FencedEnds, LinkReply, MetadataVersion, Offer, OfferRequest, RemoteRequest, Roles, Stage,
@@ -35,6 +37,37 @@ pub(crate) const fn is_forbidden(error: &Error) -> bool {
 /// Whether the same request would fail again.
 pub(crate) fn is_final(error: &Error) -> bool {
     code_of(error).is_some_and(|code| code != ErrorCode::BrokerNotAvailable && !code.is_retriable())
+}
+
+/// Whether the source may serve its other clients, although a request has failed with this error.
+pub(crate) fn may_serve(error: &Error) -> bool {
+    use thalweg_client::Error::{Connect, NoBootstrap, NoResponse, Tls};
+
+    match error {
+        Error::Client(error) | Error::Admin(thalweg_admin::Error::Client(error)) => match error {
+            Connect { .. } | NoBootstrap => false,
+            // rustls reports either side's rejection of a certificate as invalid data. Other kinds come from the
+            // socket, which a dying process or a load balancer without brokers accepts and then closes.
+            Tls { error, .. } | NoResponse { error, .. } => error.kind() == ErrorKind::InvalidData,
+            _ => true,
+        },
+        _ => is_final(error),
+    }
+}
+
+/// The link's own addresses, and then those of the source's other known brokers.
+pub(crate) fn addresses(site: &impl Site, link: &Link) -> Vec<String> {
+    let own = link.spec.from.split(',').map(str::to_owned);
+    let own_with_ports = metadata::addresses(&link.spec.from);
+    let others = site.known_brokers(link).into_iter().filter(|broker| !own_with_ports.contains(broker));
+    own.chain(others).collect()
+}
+
+/// The link's source, reached through these addresses.
+pub(crate) fn source_at<S: Site>(site: &S, link: &Link, addresses: &[String]) -> S::Source {
+    let mut link = link.clone();
+    link.spec.from = addresses.join(",");
+    site.source(&link)
 }
 
 /// Sends a request that every source of a link must know.
@@ -176,5 +209,35 @@ pub(crate) async fn fenced_ends(source: &impl SourceCluster, link: &Link, topics
     match ask(source, RemoteRequest::Fenced { name: link.spec.name.clone(), link: link.id, topics }).await? {
         LinkReply::Fenced(ends) => Ok(ends),
         _ => Err(Error::unexpected_reply()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::sync::Arc;
+
+    use thalweg_client::Error::{Connect, Decode, NoResponse, Provider, Tls};
+
+    use super::*;
+
+    #[test]
+    fn only_silence_counts_as_a_lost_source() {
+        let text = String::new;
+        let failure = |kind| Arc::new(io::Error::from(kind));
+        let cases = [
+            (Connect { peer: text(), error: failure(ErrorKind::ConnectionRefused) }, false),
+            (Tls { peer: text(), error: failure(ErrorKind::UnexpectedEof) }, false),
+            (NoResponse { peer: text(), request: text(), error: failure(ErrorKind::ConnectionReset) }, false),
+            (Tls { peer: text(), error: failure(ErrorKind::InvalidData) }, true),
+            (NoResponse { peer: text(), request: text(), error: failure(ErrorKind::InvalidData) }, true),
+            (Provider { user: text(), problem: text(), is_retriable: true }, true),
+            (Decode { request: text(), problem: text() }, true),
+        ];
+
+        for (error, expected) in cases {
+            let error = Error::Client(error);
+            assert_eq!(may_serve(&error), expected, "{error:?}");
+        }
     }
 }

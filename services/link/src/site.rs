@@ -29,6 +29,10 @@ pub trait Site: Cluster {
 
     /// It connects on first use.
     fn source(&self, link: &Link) -> Self::Source;
+    /// The addresses of the brokers that the link's source has last named to this node.
+    fn known_brokers(&self, _link: &Link) -> Vec<String> {
+        Vec::new()
+    }
     /// This cluster, read like a source.
     fn own(&self) -> Self::Source;
     /// Connects to a source, and describes an active link to it, with a fresh id and without a login.

@@ -59,6 +59,24 @@ fn a_login_over_tls_works_on_every_node_and_is_stored_only_encrypted() {
 }
 
 #[test]
+fn a_source_whose_certificate_is_rejected_may_serve() {
+    let (secured, renewed) = (Secured::new(), Secured::new());
+    let (mut source, east) = one_with(options().protocol("SASL_SSL").settings(&secured.settings));
+    let (_west, west) = one();
+    let login = secured.scram_login(&east.bootstrap);
+    east.run(&format!("topic create orders --command-config {login}"));
+    west.run(&format!("link create east --from {} --topics orders --from-config {login}", east.bootstrap));
+    west.await_cut();
+
+    *source.options_mut() = options().protocol("SASL_SSL").settings(&renewed.settings);
+    source.restart();
+    west.refuses("link failover east --force", "it may serve, and does not tell: no TLS with");
+
+    source.kill9();
+    west.run("link failover east --force");
+}
+
+#[test]
 fn without_cuts_no_position_returns_in_active_active() {
     let open = || one_with(guarded().property("super.users", "").property("allow.everyone.if.no.acl.found", true));
     let ((_east, east), (_west, west)) = (open(), open());

@@ -4,7 +4,7 @@ use rdkafka::producer::Producer as _;
 
 use super::site::transact;
 use super::switches::mirrored;
-use super::{PATIENCE, Site, becomes, numbers, one};
+use super::{PATIENCE, Site, becomes, numbers, one, three};
 use crate::{records, wire};
 
 const UNFENCED: &str = "the old site is not fenced";
@@ -77,6 +77,24 @@ fn a_source_that_serves_is_fenced_only_with_consent() {
     becomes(true, || is_fenced(&east, "orders"));
     west.run("link follow east --force");
     becomes(false, || is_fenced(&east, "orders"));
+}
+
+#[test]
+fn a_source_serves_and_is_fenced_while_the_links_own_address_is_down() {
+    let ((mut cluster, east), (_west, west)) = (three(), one());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..5));
+    west.run(&format!("link create east --from {} --topics orders", cluster.get(1).bootstrap()));
+    west.await_cut();
+
+    cluster.node(1).stop();
+    let east = Site::at(cluster.get(2).bootstrap());
+    east.write("orders", &numbers(5..6));
+    becomes(numbers(0..6), || west.read("orders", 0));
+    west.refuses("link failover east --force", "the source still serves it");
+
+    west.run("link failover east --force --accept live-source");
+    becomes(true, || [2, 3].into_iter().any(|node| is_fenced(&Site::at(cluster.get(node).bootstrap()), "orders")));
 }
 
 #[test]

@@ -15,8 +15,15 @@ const NO_FENCES: &str = "only a Thalweg cluster can be fenced; stop its producer
 
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     // Its requests must not wait behind those of other tasks.
-    let source = lead.site.source(&lead.link);
+    let mut addresses = remote::addresses(&lead.site, &lead.link);
+    let mut source = remote::source_at(&lead.site, &lead.link, &addresses);
     loop {
+        let known = remote::addresses(&lead.site, &lead.link);
+        if known != addresses {
+            source = remote::source_at(&lead.site, &lead.link, &known);
+            addresses = known;
+        }
+
         let outcome = match lead.current() {
             Some(link) => fence_old_site(&lead.site, &source, &link).await,
             None => Ok(()),

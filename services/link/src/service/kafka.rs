@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use thalweg_client::driver::{Client, Peer, Sockets};
-use thalweg_client::metadata::addresses;
+use thalweg_client::metadata::{address, addresses};
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Brokers as _, Connector, To, check_with_message, topic_name};
 use thalweg_messages::link::{CLIENT_ID, LinkReply, LinkRequest, Login};
 use thalweg_model::metadata::Link;
-use thalweg_protocol::messages::ProduceRequest;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use thalweg_service::cluster::kafka;
+use thalweg_protocol::messages::{MetadataResponse, ProduceRequest};
+use thalweg_service::cluster::{Cluster as _, kafka};
 use tokio::sync::OnceCell;
 
 use super::dial::CountedSockets;
@@ -72,6 +72,13 @@ impl Kafka {
                 link.source_cluster
             ))),
             _ => Ok(()),
+        }
+    }
+
+    /// Remembers the brokers in a response that has passed [`Self::check_cluster`].
+    pub(super) fn note_brokers(&self, response: &MetadataResponse) {
+        if let Some((site, link)) = &self.0.link {
+            site.shared.brokers.note(&site.image(), link, response.brokers.iter().map(address).collect());
         }
     }
 

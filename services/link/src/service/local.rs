@@ -126,6 +126,10 @@ impl Site for Local {
         Kafka::of_link(self.clone(), link.clone())
     }
 
+    fn known_brokers(&self, link: &Link) -> Vec<String> {
+        self.shared.brokers.of(link)
+    }
+
     fn own(&self) -> Kafka {
         self.cluster.clone()
     }

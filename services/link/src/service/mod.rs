@@ -1,6 +1,7 @@
 //! The links of a node in `thalwegd`, on threads of their own.
 
 mod access;
+mod brokers;
 mod dial;
 mod drill;
 mod fenced;
@@ -17,7 +18,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::{LocalBoxFuture, join4};
+use futures::future::{LocalBoxFuture, join5};
 use thalweg_messages::link::{LinkReply, LinkRequest, Stage};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::LinkFigures;
@@ -47,6 +48,7 @@ struct Links {
 struct Shared {
     image_changed: Notify,
     figures: Mutex<Vec<LinkFigures>>,
+    brokers: brokers::KnownBrokers,
 }
 
 /// Starts the first thread of links.
@@ -105,7 +107,8 @@ async fn run(site: Local, mut requests: mpsc::Receiver<(LinkRequest, Reply<Resul
         while !site.broker.host().is_ready() {
             site.pause(Duration::from_millis(100)).await;
         }
-        join4(node.run(), site.threads.start(&site, &share), upkeep(&site, &node), fenced::run(&site)).await;
+        let threads = site.threads.start(&site, &share);
+        join5(node.run(), threads, upkeep(&site, &node), fenced::run(&site), brokers::run(&site)).await;
     };
     futures::future::join(serve, work).await;
 }

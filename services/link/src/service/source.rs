@@ -79,6 +79,7 @@ impl SourceCluster for Kafka {
     async fn topics(&self, names: Option<&[&str]>) -> Result<Vec<Topic>> {
         let response = self.client().await?.metadata(names).await?;
         self.check_cluster(response.cluster_id.as_deref())?;
+        self.note_brokers(&response);
         Ok(kafka::whole_topics(&response))
     }
 

@@ -33,18 +33,31 @@ pub(in crate::operate) struct LiveSource {
     pub(in crate::operate) roles: Option<Roles>,
 }
 
-/// A source that does not answer counts as lost.
+/// A source counts as lost if none of its known brokers answers.
 pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, leaving: &[LeavingTopic<'_>]) -> LiveSource {
     if leaving.is_empty() {
         return LiveSource::default();
     }
 
-    let source = site.source(link);
-    let reason = match unless(site.sleep(LIVE_SOURCE_PATIENCE), look(site, &source, link, leaving)).await {
-        Some(Ok(found)) => return found,
-        Some(Err(error)) if remote::is_final(&error) => error.to_string(),
-        None if has_just_answered(site, link).await => "it is slow".to_owned(),
-        Some(Err(_)) | None => return LiveSource::default(),
+    let mut refusal = None;
+    // Each address gets its own client, because a client with several reports only the last one's error.
+    let search = async {
+        for address in remote::addresses(site, link) {
+            match look(site, &remote::source_at(site, link, &[address]), link, leaving).await {
+                Ok(found) => return Some(found),
+                Err(error) if remote::may_serve(&error) => refusal = Some(error),
+                Err(_) => {}
+            }
+        }
+        None
+    };
+    let outcome = unless(site.sleep(LIVE_SOURCE_PATIENCE), search).await;
+
+    let reason = match (outcome, refusal) {
+        (Some(Some(found)), _) => return found,
+        (_, Some(error)) => error.to_string(),
+        (None, None) if has_just_answered(site, link).await => "it is slow".to_owned(),
+        (_, None) => return LiveSource::default(),
     };
     let detail = format!("it may serve, and does not tell: {reason}; {WAYS_OUT}");
     LiveSource { losses: vec![Loss::new(LossKind::LiveSource, "the source", detail)], roles: None }
