@@ -51,6 +51,7 @@ pub(crate) fn may_serve(error: &Error) -> bool {
             Tls { error, .. } | NoResponse { error, .. } => error.kind() == ErrorKind::InvalidData,
             _ => true,
         },
+        Error::NoLoginKey { .. } => true,
         _ => is_final(error),
     }
 }
@@ -239,5 +240,6 @@ mod tests {
             let error = Error::Client(error);
             assert_eq!(may_serve(&error), expected, "{error:?}");
         }
+        assert!(may_serve(&Error::NoLoginKey { link: text() }));
     }
 }

@@ -21,6 +21,11 @@ pub enum Error {
     /// A later attempt may succeed.
     #[error("{0}")]
     Unavailable(String),
+    /// A link cannot contact its source, and so knows nothing of it.
+    #[error(
+        "no node has the login's key, unless nodes are down; start those, or run `thalweg link alter {link} --from-config FILE`"
+    )]
+    NoLoginKey { link: String },
     /// The partition's leader or stage has changed, which needs no report.
     #[error("the partition is changing its leader or its stage")]
     Moved,
@@ -33,7 +38,9 @@ impl Error {
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::Invalid(_) | Self::Stopped(_) => ErrorCode::InvalidRequest,
-            Self::Client(_) | Self::Admin(_) | Self::Unavailable(_) | Self::Moved => ErrorCode::BrokerNotAvailable,
+            Self::Client(_) | Self::Admin(_) | Self::Unavailable(_) | Self::NoLoginKey { .. } | Self::Moved => {
+                ErrorCode::BrokerNotAvailable
+            }
         }
     }
 

@@ -108,8 +108,7 @@ pub(super) async fn unseal(site: &Local, link: &Link) -> Result<Login> {
             return Ok(login);
         }
     }
-    let advice = format!("start those, or run `thalweg link alter {} --from-config FILE`", link.spec.name);
-    Err(Error::Unavailable(format!("no node has the login's key, unless nodes are down; {advice}")))
+    Err(Error::NoLoginKey { link: link.spec.name.clone() })
 }
 
 /// Fetches the keys that this node lacks, and deletes those that no link uses.
