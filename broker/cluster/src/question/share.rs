@@ -54,6 +54,11 @@ impl ShareName {
         Self { group: key.group.to_string(), topic: key.topic, partition: key.partition }
     }
 
+    /// For a list of one group's partitions. A group id can have 32 KiB, so it is not repeated.
+    pub fn without_group(key: &StateKey) -> Self {
+        Self { group: String::new(), topic: key.topic, partition: key.partition }
+    }
+
     pub fn key(&self) -> StateKey {
         StateKey { group: StrBytes::from_string(self.group.clone()), topic: self.topic, partition: self.partition }
     }

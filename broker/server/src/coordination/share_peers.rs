@@ -11,7 +11,7 @@ use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
+use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_reactor::{join_all, sleep};
 use uuid::Uuid;
 
@@ -83,20 +83,43 @@ impl Core {
         Ok(all)
     }
 
-    /// Fails if a partition of the state topic has no leader. Its state would look missing.
-    pub(crate) fn check_share_coordinators(&self) -> Result<(), ErrorCode> {
+    /// Runs `request`, which asks all nodes that are up. Fails if it may have missed a share state coordinator.
+    /// That coordinator's state would look missing, and would outlive a deletion.
+    pub(crate) async fn with_share_coordinators<T>(
+        &self,
+        request: impl Future<Output = Result<T, ErrorCode>>,
+    ) -> Result<T, ErrorCode> {
         let image = self.image();
-        let mut kept_in = image.topic(STATE_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
-        if kept_in.any(|info| self.peers.leader_of(info).node.is_none()) {
-            return Err(ErrorCode::CoordinatorNotAvailable);
-        }
-        Ok(())
+        let state_topic = image.topic(STATE_TOPIC).into_iter();
+        let partitions =
+            state_topic.flat_map(|topic| (0..).take(topic.partitions.len()).map(|index| (topic.id, index)));
+        self.with_leaders(partitions.collect(), request).await
     }
 
-    /// Deletes a group's stored state on all nodes, for all topics or for one.
+    /// Runs `request` between two proofs that this node reaches the leaders of `partitions`.
+    /// Its own view is not enough, because it may not hear of a leader that it cannot reach.
+    async fn with_leaders<T>(
+        &self,
+        partitions: Vec<TopicIndex>,
+        request: impl Future<Output = Result<T, ErrorCode>>,
+    ) -> Result<T, ErrorCode> {
+        let prove = async || {
+            let proven = share_queries::ends(self, partitions.clone()).await;
+            let image = self.image();
+            let is_deleted = |partition: &TopicIndex| share_queries::locate(&image, *partition).is_err();
+            let are_reached =
+                partitions.iter().all(|partition| proven.contains_key(partition) || is_deleted(partition));
+            are_reached.then_some(()).ok_or(ErrorCode::CoordinatorNotAvailable)
+        };
+
+        prove().await?;
+        let result = request.await?;
+        prove().await?;
+        Ok(result)
+    }
+
+    /// Deletes a group's stored state on all nodes, for all topics or for one. See [`Self::with_share_coordinators`].
     pub(crate) async fn forget_share_states(&self, group: &StrBytes, topic: Option<Uuid>) -> Result<(), ErrorCode> {
-        // A recreated group of the same name would inherit any state that is left.
-        self.check_share_coordinators()?;
         share_queries::forget_here(self, group, topic).await?;
         for reply in self.ask_all_of_shares(&ShareQuestion::Forget(group.to_string(), topic)).await {
             reply?;
@@ -113,15 +136,12 @@ impl Core {
         topic: Option<Uuid>,
         partitions: &[TopicIndex],
     ) -> Result<(), ErrorCode> {
-        let image = self.image();
-        let find = |(topic, index): &TopicIndex| image.topic_by_id(*topic)?.partition(PartitionIndex(*index));
-        if partitions.iter().filter_map(find).any(|info| self.peers.leader_of(info).node.is_none()) {
-            return Err(ErrorCode::CoordinatorNotAvailable);
-        }
-
-        share_queries::reload_here(self, group, topic);
-        let replies = self.ask_all_of_shares(&ShareQuestion::Reload(group.to_string(), topic)).await;
-        replies.into_iter().try_for_each(|reply| reply.map(drop))
+        let reload = async {
+            share_queries::reload_here(self, group, topic);
+            let replies = self.ask_all_of_shares(&ShareQuestion::Reload(group.to_string(), topic)).await;
+            replies.into_iter().try_for_each(|reply| reply.map(drop))
+        };
+        self.with_leaders(partitions.to_vec(), reload).await
     }
 
     /// Requests the end offsets of partitions that a peer leads.

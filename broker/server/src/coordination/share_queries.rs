@@ -81,7 +81,8 @@ async fn states_of(core: Core, shards: Vec<GroupId>, group: StrBytes) -> Result<
         let shard = hosted.shard.borrow();
         shard.check_serving()?;
         let states = shard.of_group(&group);
-        found.extend(states.map(|(key, state)| (ShareName::of(key), state.kept.clone(), state.leader_epoch)));
+        found
+            .extend(states.map(|(key, state)| (ShareName::without_group(key), state.kept.clone(), state.leader_epoch)));
     }
     Ok(found)
 }

@@ -28,7 +28,7 @@ async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {
     }
     // Delete a share group's state first. If that fails, the group still exists and the client can retry.
     let forgotten = match context.core.share_group_has_members(&id.0).await {
-        Ok(false) => share::forget(context, &id.0, None).await,
+        Ok(false) => share::forget_group(context, &id.0).await,
         Ok(true) => Err(ErrorCode::NonEmptyGroup),
         Err(ErrorCode::GroupIdNotFound) => Ok(()),
         Err(code) => Err(code),

@@ -88,8 +88,8 @@ async fn read(context: &Context, group: &StrBytes) -> Result<Starts, ErrorCode> 
     share::check_enabled(&context.core)?;
     context.check_group(Operation::Describe, group)?;
     context.allowance().check()?;
-    let states = context.core.share_states(group).await?;
-    context.core.check_share_coordinators()?;
+    let states = context.core.with_share_coordinators(context.core.share_states(group)).await?;
+    context.allowance().pay(size_of_val(states.as_slice()))?;
     let ends =
         share_queries::ends(&context.core, states.iter().map(|(name, ..)| (name.topic, name.partition)).collect())
             .await;

@@ -2,7 +2,7 @@
 //!
 //! Behaviour: deletes an empty group's state for the given topics. The group starts over if it reads them again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -30,26 +30,29 @@ pub(crate) async fn handle(
         return response.with_error_code(code.code()).with_error_message(Some(message));
     }
     let group = &request.group_id.0;
-    let read = read_by(&context, group).await;
+    let stored = share::stored_partitions(&context, group).await;
 
-    let mut wanted = BTreeSet::new();
+    let mut wanted = BTreeMap::new();
     let image = context.core.image();
     let find = |name: &TopicName| {
         context.check_topic(Operation::Read, name)?;
-        let read = read.as_ref().map_err(|code| *code)?;
-        let id = image.topic(name.0.as_str()).map(|topic| topic.id).filter(|id| read.contains(id));
-        wanted.extend(id);
-        id.ok_or(ErrorCode::UnknownTopicOrPartition)
+        let stored = stored.as_ref().map_err(|code| *code)?;
+        let found = image.topic(name.0.as_str()).and_then(|topic| stored.get_key_value(&topic.id));
+        let (id, partitions) = found.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        wanted.insert(*id, partitions);
+        Ok(*id)
     };
     let found = stepwise::map(request.topics.iter().map(|topic| &topic.topic_name), find).await;
 
     // Topics run concurrently, so that they share a write to the drive.
-    let deletions = wanted.iter().map(|id| share::forget(&context, group, Some(*id)));
-    let results = join_bounded(deletions).await;
-    let results: BTreeMap<Uuid, Result<(), ErrorCode>> = wanted.into_iter().zip(results).collect();
+    let forget =
+        async |(id, partitions): (Uuid, &Vec<_>)| (id, share::forget(&context, group, Some(id), partitions).await);
+    let deletions = async { Ok(BTreeMap::from_iter(join_bounded(wanted.into_iter().map(forget)).await)) };
+    let results = context.core.with_share_coordinators(deletions).await;
 
     let topics = stepwise::map(request.topics.into_iter().zip(found), |(topic, found)| {
-        let failure = found.and_then(|id| results.get(&id).copied().unwrap_or(Ok(()))).err();
+        let result_of = |id| results.as_ref().map_err(|code| *code)?.get(&id).copied().unwrap_or(Ok(()));
+        let failure = found.and_then(result_of).err();
         DeleteShareGroupOffsetsResponseTopic::default()
             .with_topic_name(topic.topic_name)
             .with_topic_id(found.unwrap_or_default())
@@ -57,13 +60,6 @@ pub(crate) async fn handle(
             .with_error_message(failure.map(|code| StrBytes::from_string(words(code))))
     });
     response.with_responses(topics.await)
-}
-
-/// The topics for which the group has state.
-async fn read_by(context: &Context, group: &StrBytes) -> Result<BTreeSet<Uuid>, ErrorCode> {
-    let states = context.core.share_states(group).await?;
-    context.core.check_share_coordinators()?;
-    Ok(stepwise::map(states, |(name, ..)| name.topic).await.into_iter().collect())
 }
 
 fn words(code: ErrorCode) -> String {

@@ -23,7 +23,7 @@ pub(crate) mod k91_alter_share_group_offsets;
 pub(crate) mod k92_delete_share_group_offsets;
 pub mod state;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, Instant};
 
 use thalweg_coordinator::Now;
@@ -39,7 +39,7 @@ use thalweg_protocol::{PartitionIndex, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_bounded, within, yield_if_due};
 
-use super::{groups, topics};
+use super::{groups, stepwise, topics};
 use crate::clients::ConnectionName;
 use crate::clients::share_sessions::{Member, TopicIndex};
 use crate::coordination::share_queries::locate;
@@ -243,16 +243,33 @@ where
     tracing::debug!(group = &**group, %code, "cannot update a share group's initialized partitions");
 }
 
-/// Deletes a group's share state on all nodes, for one topic or for all.
-pub async fn forget(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<(), ErrorCode> {
-    let core = &context.core;
-    core.check_share_coordinators()?;
-    let stored = core.share_states(group).await?.into_iter().map(|(name, ..)| (name.topic, name.partition));
-    let partitions: Vec<TopicIndex> = stored.filter(|(id, _)| topic.is_none_or(|topic| topic == *id)).collect();
+type StoredPartitions = BTreeMap<uuid::Uuid, Vec<TopicIndex>>;
 
-    core.reload_share_group(group, topic, &partitions).await?;
+/// The partitions for which a group has state, by topic.
+async fn stored_partitions(context: &Context, group: &StrBytes) -> Result<StoredPartitions, ErrorCode> {
+    let states = context.core.with_share_coordinators(context.core.share_states(group)).await?;
+    let mut stored = StoredPartitions::new();
+    stepwise::map(states, |(name, ..)| stored.entry(name.topic).or_default().push((name.topic, name.partition))).await;
+    Ok(stored)
+}
+
+/// Deletes all share state of a group.
+pub async fn forget_group(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
+    let partitions: Vec<TopicIndex> = stored_partitions(context, group).await?.into_values().flatten().collect();
+    context.core.with_share_coordinators(forget(context, group, None, &partitions)).await
+}
+
+/// Deletes a group's state for one topic or for all. `partitions` are those that have state.
+async fn forget(
+    context: &Context,
+    group: &StrBytes,
+    topic: Option<uuid::Uuid>,
+    partitions: &[TopicIndex],
+) -> Result<(), ErrorCode> {
+    let core = &context.core;
+    core.reload_share_group(group, topic, partitions).await?;
     core.forget_share_states(group, topic).await?;
-    core.reload_share_group(group, topic, &partitions).await?;
+    core.reload_share_group(group, topic, partitions).await?;
     if let Some(topic) = topic {
         let id = group.clone();
         note(context, group, move |shard, caller, now| shard.share_forgotten(&id, topic, caller, now)).await;
