@@ -80,6 +80,23 @@ fn a_source_that_serves_is_fenced_only_with_consent() {
 }
 
 #[test]
+fn a_silent_first_address_hides_no_serving_source() {
+    let ((cluster, east), (mut node, west)) = (three(), one());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..5));
+    west.run(&format!("link create east --from {} --topics orders", cluster.bootstrap()));
+    west.await_cut();
+
+    // After a restart the link has heard nothing that could tell.
+    node.stop();
+    cluster.get(1).pause();
+    Site::at(cluster.get(2).bootstrap()).write("orders", &numbers(5..6));
+    node.restart();
+    west.refuses("link failover east --force", "the source still serves it");
+    cluster.get(1).signal(thalweg_testkit::Signal::Continue);
+}
+
+#[test]
 fn a_source_serves_and_is_fenced_while_the_links_own_address_is_down() {
     let ((mut cluster, east), (_west, west)) = (three(), one());
     east.run("topic create orders");

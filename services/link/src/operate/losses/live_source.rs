@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use thalweg_client::metadata;
 use thalweg_messages::link::Roles;
 use thalweg_messages::loss::{Loss, LossKind};
@@ -40,10 +42,12 @@ pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, leaving
     }
 
     let mut refusal = None;
-    // Each address gets its own client, because a client with several reports only the last one's error.
+    // Each address gets its own client, so that a silent one delays no other and hides no error.
+    let ask = async |address| look(site, &remote::source_at(site, link, &[address]), link, leaving).await;
+    let mut answers: FuturesUnordered<_> = remote::addresses(site, link).into_iter().map(ask).collect();
     let search = async {
-        for address in remote::addresses(site, link) {
-            match look(site, &remote::source_at(site, link, &[address]), link, leaving).await {
+        while let Some(answer) = answers.next().await {
+            match answer {
                 Ok(found) => return Some(found),
                 Err(error) if remote::may_serve(&error) => refusal = Some(error),
                 Err(_) => {}
