@@ -14,7 +14,7 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::records::BatchHeader;
 
 use super::switches::mirrored;
-use super::{PATIENCE, Site, eventually, numbers, one, three};
+use super::{PATIENCE, Site, becomes, eventually, numbers, one, three};
 use crate::wire::Client;
 
 const NO_EPOCH: i32 = -1;
@@ -181,4 +181,28 @@ fn a_reader_of_another_standby_skips_no_record() {
 /// The epochs of a restore or a failover are the seconds of the clock.
 pub fn await_later_epochs() {
     std::thread::sleep(std::time::Duration::from_secs(3));
+}
+
+#[test]
+fn positions_in_another_topic_of_the_name_raise_no_group_after_a_promotion() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create orders refunds");
+    for topic in ["orders", "refunds"] {
+        east.write(topic, &numbers(0..20));
+        east.commit("billing", topic, 3);
+    }
+    west.mirror(&east);
+    becomes(Some(3), || west.committed("billing", "orders"));
+    west.run("link promote east");
+
+    east.run("topic delete orders");
+    east.run("topic create orders");
+    east.write("orders", &numbers(100..120));
+    east.commit("billing", "orders", 15);
+    // The round that brings the second of these has read the commit above.
+    for offset in [7, 8] {
+        east.commit("billing", "refunds", offset);
+        becomes(Some(offset), || west.committed("billing", "refunds"));
+    }
+    assert_eq!(west.committed("billing", "orders"), Some(3));
 }

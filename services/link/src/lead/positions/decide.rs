@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use thalweg_client::metadata;
 use thalweg_messages::link::{Cut, CutKind, GroupOffset, GroupOffsets, LinkState, MetadataVersion, Roles, Stage};
 use thalweg_model::metadata::{ClusterImage, ForkNumber, Link, Topic};
 use thalweg_service::cluster::{ResetRule, TopicOffsets};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
+use crate::life::is_other_topic;
 use crate::status::View;
 
 /// The mirror, at either site, through which a link with a prefix exchanges a topic's positions. What the link remembers
@@ -127,6 +129,32 @@ impl Targets {
             let pairing = role.map(|role| Pairing { mirror: role.id, ..Pairing::default() });
             let ends = vec![Some(i64::MAX); topic.partitions.len()];
             self.add(source_name, topic, Target { pairing, ends, ..served.clone() });
+        }
+    }
+
+    /// Gives no position to a mirror whose records may not be those that the source's positions count. `source` was read
+    /// after the positions. Its topic may have been created again, or may have lost records since the last comparison.
+    pub(super) fn withhold_unshared(&mut self, view: &View, source: &[metadata::Topic]) {
+        let by_name: BTreeMap<&str, _> = source.iter().map(|topic| (topic.name.as_str(), topic)).collect();
+        for seen in view.mirrors() {
+            let Some(target) = self.topics.get_mut(&*seen.topic.name).filter(|target| !target.is_original()) else {
+                continue;
+            };
+            let found = by_name.get(seen.source_name).filter(|topic| !is_other_topic(topic.id, seen.mirror.source_id));
+            let Some(found) = found else {
+                target.ends.clear();
+                continue;
+            };
+            if target.is_promoted {
+                continue;
+            }
+
+            let partitions = seen.status.partitions.iter().zip(&found.partitions);
+            for (end, (status, partition)) in target.ends.iter_mut().zip(partitions) {
+                if *end != Some(0) && status.confirmed_epoch < partition.leader_epoch {
+                    *end = None;
+                }
+            }
         }
     }
 

@@ -80,6 +80,13 @@ struct Books {
 }
 
 impl Read {
+    /// The topics in which some group has a position.
+    fn topic_names(&self) -> Vec<&str> {
+        let groups = self.consumers.values().chain(self.shares.values());
+        let names: BTreeSet<&str> = groups.flat_map(|topics| topics.keys()).map(String::as_str).collect();
+        names.into_iter().collect()
+    }
+
     pub(crate) fn positions_in<'a>(&'a self, topic: &'a str, partition: i32) -> impl Iterator<Item = i64> + 'a {
         let groups = self.consumers.values().chain(self.shares.values());
         groups.filter_map(move |topics| Some(topics.get(topic)?.get(&partition)?.offset))
@@ -181,6 +188,7 @@ async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, 
     lead.tell(Problem::SourceGroups, read.problem());
     let mut committed = read.clone();
     let echoed = echoes.separate(lead, source, &mut committed).await?;
+    let source_topics = source.topics(Some(&read.topic_names())).await?;
 
     // The view comes after the offsets, so that they are clamped as little as possible.
     let positions = &mut lead.standby.lock().await.positions;
@@ -194,6 +202,7 @@ async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, 
         Err(error) if lead.has_prefix() => return Err(error),
         Err(_) => {}
     }
+    targets.withhold_unshared(&view, &source_topics);
 
     positions.note_pairings(&targets);
     positions.consumers.note_carried(echoed.consumers);

@@ -181,8 +181,11 @@ async fn wanted_positions(site: &impl Site, view: &View) -> Result<Read> {
         targets.drop_later_copies(view, &cut);
         Read::of_cut(&cut)
     } else {
+        let source = site.source(link);
+        let read = read(&source, link, &KINDS).await?;
         targets.add_mirrors(view, None, &Stage::is_copying);
-        read(&site.source(link), link, &KINDS).await?
+        targets.withhold_unshared(view, &source.topics(Some(&read.topic_names())).await?);
+        read
     };
 
     if let Some(failure) = source.failure {
