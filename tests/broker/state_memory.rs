@@ -4,7 +4,9 @@
 
 use std::time::{Duration, Instant};
 
+use thalweg_protocol::messages::alter_share_group_offsets_request as alter;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
+use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use thalweg_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -13,12 +15,13 @@ use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestParti
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::share_fetch_request as share;
 use thalweg_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, CreateAclsRequest, FetchRequest, GroupId, JoinGroupRequest, LeaveGroupRequest,
-    MetadataRequest, OffsetCommitRequest, ProduceRequest, ShareFetchRequest, TopicName, TransactionalId,
+    AlterShareGroupOffsetsRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest, DescribeShareGroupOffsetsRequest,
+    FetchRequest, GroupId, JoinGroupRequest, LeaveGroupRequest, MetadataRequest, OffsetCommitRequest, ProduceRequest,
+    ShareFetchRequest, TopicName, TransactionalId,
 };
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
-use thalweg_testkit::{Broker, Options};
+use thalweg_testkit::{Broker, Options, Signal};
 use uuid::Uuid;
 
 use crate::share_member::{coordinator, create_group, create_topic, string};
@@ -274,6 +277,39 @@ fn sessions_and_requests_that_wait() {
 }
 
 /// Every node has all of them in memory: there are only so many.
+#[test]
+fn descriptions_of_a_share_group_with_a_long_id() {
+    let mut small = Small::start();
+    let id = "g".repeat(32_000);
+    create_topic(small.broker.bootstrap(), "wide", 100);
+    coordinator(small.broker.bootstrap(), &id);
+
+    let partition = |index| alter::AlterShareGroupOffsetsRequestPartition::default().with_partition_index(index);
+    let topic = alter::AlterShareGroupOffsetsRequestTopic::default().with_topic_name(TopicName(string("wide")));
+    let topics = vec![topic.with_partitions((0..100).map(partition).collect())];
+    let reset = AlterShareGroupOffsetsRequest::default().with_group_id(group(&id)).with_topics(topics);
+    let deadline = Instant::now() + PATIENCE;
+    while small.client.ask(0, &reset).error_code != 0 {
+        assert!(Instant::now() < deadline, "the group cannot be reset");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+
+    let asked = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(group(&id)).with_topics(None);
+    let describe = DescribeShareGroupOffsetsRequest::default().with_groups(vec![asked]);
+    let mut clients: Vec<Client> = (0..200).map(|_| Client::connect(small.broker.bootstrap())).collect();
+    small.broker.pause();
+    for client in &mut clients {
+        assert!(client.request(0, &describe));
+    }
+    small.broker.signal(Signal::Continue);
+
+    for client in &mut clients {
+        let described = client.response::<DescribeShareGroupOffsetsRequest>(0, PATIENCE).unwrap();
+        assert_eq!(described.groups[0].topics[0].partitions.len(), 100);
+    }
+    small.is_well();
+}
+
 #[test]
 fn access_rules() {
     const PER_REQUEST: usize = 10_000;
