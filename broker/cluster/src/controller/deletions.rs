@@ -86,8 +86,8 @@ impl Controller {
         while let Some(deletion) = self.deletions.awaited_by(commands) {
             let is_recent = deletion.applied_at.is_some_and(|at| at.elapsed() < DELETION_SPREAD_TIME_MAX);
             let nodes: Vec<NodeId> = self.image.borrow().brokers.keys().copied().map(NodeId).collect();
-            let (awaited, absent): (Vec<_>, Vec<_>) =
-                nodes.into_iter().partition(|node| is_recent || !host.is_node_down(*node));
+            let is_awaited = |node: &NodeId| is_recent || !host.is_node_down(*node);
+            let (awaited, absent): (Vec<_>, Vec<_>) = nodes.into_iter().partition(is_awaited);
 
             let settling = Settling { version: deletion.version, absent: absent.iter().map(|node| node.0).collect() };
             let answers = join_all(awaited.into_iter().map(|node| ask_node(host, node, &settling))).await;

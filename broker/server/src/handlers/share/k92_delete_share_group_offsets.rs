@@ -45,9 +45,12 @@ pub(crate) async fn handle(
     let found = stepwise::map(request.topics.iter().map(|topic| &topic.topic_name), find).await;
 
     // Topics run concurrently, so that they share a write to the drive.
-    let forget =
-        async |(id, partitions): (Uuid, &Vec<_>)| (id, share::forget(&context, group, Some(id), partitions).await);
-    let deletions = async { Ok(BTreeMap::from_iter(join_bounded(wanted.into_iter().map(forget)).await)) };
+    let deletions = async {
+        let started = wanted.iter().map(|(id, partitions)| share::forget(&context, group, Some(*id), partitions));
+        let outcomes = join_bounded(started).await;
+        let by_topic: BTreeMap<Uuid, _> = wanted.keys().copied().zip(outcomes).collect();
+        Ok(by_topic)
+    };
     let results = context.core.with_share_coordinators(deletions).await;
 
     let topics = stepwise::map(request.topics.into_iter().zip(found), |(topic, found)| {
