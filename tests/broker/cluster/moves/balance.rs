@@ -1,10 +1,11 @@
 //! A node that comes gets its share, one that leaves or stays away is emptied, and leaders go where there is less to do.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use thalweg_messages::admin::{AdminReply, AdminRequest, BalanceReport, MoveReason, NodeShare, NodeState, PlannedMove};
-use thalweg_testkit::{Cluster, Options};
+use thalweg_testkit::{Broker, Cluster, Options, SmallDisk, have, scratch_dir};
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send, write_while};
 use crate::cluster::fenced::{await_metadata, ids, partitions};
@@ -13,6 +14,22 @@ use crate::cluster::moves::maintenance::{ask, set_state};
 const TOPIC: &str = "shared";
 const PARTITIONS: i32 = 12;
 const INVALID_REPLICATION_FACTOR: i16 = 38;
+
+/// The balancer gives nothing to a node whose drive is nearly full, as the host's may be.
+const ROOMY: &str = "size=8g";
+
+fn spawn_in(dir: &Path, node: &mut Broker) {
+    let data = dir.join(node.bootstrap().replace(':', "-"));
+    node.options_mut().properties.push(("log.dirs".to_owned(), data.display().to_string()));
+    node.spawn();
+}
+
+fn start_in<const N: usize>(dir: &Path, options: Options) -> Cluster {
+    let mut cluster = Cluster::prepare::<N>(options);
+    cluster.nodes.iter_mut().for_each(|node| spawn_in(dir, node));
+    cluster.await_ready();
+    cluster
+}
 
 fn report(node: &str) -> BalanceReport {
     match ask(node, &AdminRequest::Balance) {
@@ -47,8 +64,13 @@ fn planned(node: &str, without: Option<i32>) -> Vec<PlannedMove> {
 
 #[test]
 fn a_fourth_node_gets_its_share_under_load_and_is_emptied_again() {
+    if !have("balance", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let _drive = SmallDisk::mount(dir.path(), ROOMY);
     let options = Options::default().cores(1).property("thalweg.balance.interval.ms", 500);
-    let mut cluster = Cluster::start::<3>(options.property("thalweg.balance.moves.max", 3));
+    let mut cluster = start_in::<3>(dir.path(), options.property("thalweg.balance.moves.max", 3));
     let bootstrap = cluster.bootstrap();
     create_topic(&bootstrap, TOPIC, PARTITIONS, 3);
     let node = cluster.node(1).bootstrap().to_owned();
@@ -57,7 +79,7 @@ fn a_fourth_node_gets_its_share_under_load_and_is_emptied_again() {
     let acknowledged = std::thread::scope(|scope| {
         let writer = scope.spawn(|| write_while(&running, &bootstrap, TOPIC, 0, PARTITIONS));
         let fourth = cluster.prepare_another();
-        fourth.spawn();
+        spawn_in(dir.path(), fourth);
         fourth.await_ready().unwrap_or_else(|error| panic!("{error}"));
         let mut at_once = 0;
         let spread = await_report(&node, |report| {
@@ -120,8 +142,13 @@ fn a_node_that_has_missed_a_join_catches_up_before_it_refuses() {
 
 #[test]
 fn a_node_that_stays_away_is_done_without_and_gets_its_share_when_it_is_back() {
+    if !have("balance", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let _drive = SmallDisk::mount(dir.path(), ROOMY);
     let options = Options::default().cores(1).property("thalweg.balance.interval.ms", 300);
-    let mut cluster = Cluster::start::<4>(options.property("thalweg.balance.down.ms", 3000));
+    let mut cluster = start_in::<4>(dir.path(), options.property("thalweg.balance.down.ms", 3000));
     let bootstrap = cluster.bootstrap();
     create_topic(&bootstrap, TOPIC, PARTITIONS, 3);
     let node = cluster.node(1).bootstrap().to_owned();
@@ -160,8 +187,13 @@ fn a_node_that_stays_away_is_done_without_and_gets_its_share_when_it_is_back() {
 
 #[test]
 fn nothing_moves_by_itself_where_that_is_turned_off_until_somebody_asks() {
+    if !have("balance", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let _drive = SmallDisk::mount(dir.path(), ROOMY);
     let options = Options::default().cores(1).property("thalweg.balance.interval.ms", 300);
-    let mut cluster = Cluster::start::<2>(options.property("thalweg.balance.enable", false));
+    let mut cluster = start_in::<2>(dir.path(), options.property("thalweg.balance.enable", false));
     let bootstrap = cluster.bootstrap();
     set_state(cluster.node(1).bootstrap(), 2, NodeState::Maintenance);
     create_topic(&bootstrap, TOPIC, 8, 1);
