@@ -83,8 +83,9 @@ async fn set_start_offsets(core: &Core, reset: &GroupReset) -> Result<(), ErrorC
     let results = join_bounded(asks.iter().map(async |(key, ask)| core.share_state(key, ask.clone()).await)).await;
     // A reload releases the records that members hold, so it must not follow a link's write that has changed nothing.
     if results.is_empty() || results.iter().any(|result| !matches!(result, Ok(Some(_)))) {
-        // A leader that misses this learns of the new epoch at its next write.
-        let _ = core.reload_share_group(&group, None, &[]).await;
+        let changed = asks.iter().zip(&results).filter(|(_, result)| matches!(result, Ok(None)));
+        let changed: Vec<_> = changed.map(|((key, _), _)| (key.topic, key.partition)).collect();
+        core.reload_share_group(&group, None, &changed).await?;
     }
     results.into_iter().try_for_each(|result| result.map(drop))
 }

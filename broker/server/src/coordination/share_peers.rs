@@ -71,7 +71,7 @@ impl Core {
         }
     }
 
-    /// Collects a group's stored state from all nodes.
+    /// Collects a group's stored state from all nodes, without the batches.
     pub(crate) async fn share_states(&self, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
         let mut all = share_queries::states_here(self, group).await?;
         for reply in self.ask_all_of_shares(&ShareQuestion::States(group.to_string())).await {
@@ -89,11 +89,18 @@ impl Core {
         &self,
         request: impl Future<Output = Result<T, ErrorCode>>,
     ) -> Result<T, ErrorCode> {
+        self.with_leaders(self.state_partitions(), request).await
+    }
+
+    /// One of the two proofs of [`Self::with_share_coordinators`].
+    pub(crate) async fn reach_share_coordinators(&self) -> Result<(), ErrorCode> {
+        self.reach_leaders(&self.state_partitions()).await
+    }
+
+    fn state_partitions(&self) -> Vec<TopicIndex> {
         let image = self.image();
         let state_topic = image.topic(STATE_TOPIC).into_iter();
-        let partitions =
-            state_topic.flat_map(|topic| (0..).take(topic.partitions.len()).map(|index| (topic.id, index)));
-        self.with_leaders(partitions.collect(), request).await
+        state_topic.flat_map(|topic| (0..).take(topic.partitions.len()).map(|index| (topic.id, index))).collect()
     }
 
     /// Runs `request` between two proofs that this node reaches the leaders of `partitions`.
@@ -103,19 +110,18 @@ impl Core {
         partitions: Vec<TopicIndex>,
         request: impl Future<Output = Result<T, ErrorCode>>,
     ) -> Result<T, ErrorCode> {
-        let prove = async || {
-            let proven = share_queries::ends(self, partitions.clone()).await;
-            let image = self.image();
-            let is_deleted = |partition: &TopicIndex| share_queries::locate(&image, *partition).is_err();
-            let are_reached =
-                partitions.iter().all(|partition| proven.contains_key(partition) || is_deleted(partition));
-            are_reached.then_some(()).ok_or(ErrorCode::CoordinatorNotAvailable)
-        };
-
-        prove().await?;
+        self.reach_leaders(&partitions).await?;
         let result = request.await?;
-        prove().await?;
+        self.reach_leaders(&partitions).await?;
         Ok(result)
+    }
+
+    async fn reach_leaders(&self, partitions: &[TopicIndex]) -> Result<(), ErrorCode> {
+        let proven = share_queries::ends(self, partitions.to_vec()).await;
+        let image = self.image();
+        let is_deleted = |partition: &TopicIndex| share_queries::locate(&image, *partition).is_err();
+        let are_reached = partitions.iter().all(|partition| proven.contains_key(partition) || is_deleted(partition));
+        are_reached.then_some(()).ok_or(ErrorCode::CoordinatorNotAvailable)
     }
 
     /// Deletes a group's stored state on all nodes, for all topics or for one. See [`Self::with_share_coordinators`].
@@ -137,7 +143,7 @@ impl Core {
         partitions: &[TopicIndex],
     ) -> Result<(), ErrorCode> {
         let reload = async {
-            share_queries::reload_here(self, group, topic);
+            share_queries::reload_here(self, group, topic).await?;
             let replies = self.ask_all_of_shares(&ShareQuestion::Reload(group.to_string(), topic)).await;
             replies.into_iter().try_for_each(|reply| reply.map(drop))
         };
@@ -180,8 +186,7 @@ impl Core {
                 share_queries::forget_here(self, &text(group), topic).await.map(|()| ShareReply::Done)
             }
             ShareQuestion::Reload(group, topic) => {
-                share_queries::reload_here(self, &text(group), topic);
-                Ok(ShareReply::Done)
+                share_queries::reload_here(self, &text(group), topic).await.map(|()| ShareReply::Done)
             }
             ShareQuestion::HasMembers(group) => {
                 share_queries::has_members_here(self, &text(group)).await.map(ShareReply::HasMembers)

@@ -62,7 +62,7 @@ pub async fn state_here(core: &Core, key: StateKey) -> Result<Option<(KeptState,
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
 
-/// A group's stored state in the partitions of the state topic that this node leads.
+/// A group's stored state in the partitions of the state topic that this node leads, without the batches.
 pub async fn states_here(core: &Core, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
     let parts = locate::all_shards(core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
         let group = group.clone();
@@ -80,9 +80,10 @@ async fn states_of(core: Core, shards: Vec<GroupId>, group: StrBytes) -> Result<
     for hosted in core.shards::<ShareStateShard>(&shards).await? {
         let shard = hosted.shard.borrow();
         shard.check_serving()?;
-        let states = shard.of_group(&group);
-        found
-            .extend(states.map(|(key, state)| (ShareName::without_group(key), state.kept.clone(), state.leader_epoch)));
+        for (key, state) in shard.of_group(&group) {
+            let summary = KeptState { batches: Vec::new(), ..state.kept };
+            found.push((ShareName::without_group(key), summary, state.leader_epoch));
+        }
     }
     Ok(found)
 }
@@ -115,11 +116,12 @@ async fn forget_in(
 }
 
 /// Invalidates a group's in-memory share state on all cores of this node.
-pub fn reload_here(core: &Core, group: &StrBytes, topic: Option<uuid::Uuid>) {
-    for owner in core.cores() {
+pub async fn reload_here(core: &Core, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<(), ErrorCode> {
+    let reloads = core.cores().map(|owner| {
         let group = group.clone();
-        core.tell(owner, move |core| core.reload_shares(&group, topic));
-    }
+        core.on(owner, move |core: Core| async move { core.reload_shares(&group, topic) })
+    });
+    join_all(reloads).await.into_iter().try_for_each(|done| done.map_err(|_| ErrorCode::NotCoordinator))
 }
 
 /// The high watermarks of partitions. A partition is omitted if its leader does not report one.

@@ -53,27 +53,46 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
+    let reached = context.core.reach_share_coordinators().await;
+
     // One group at a time, because each reads all its state.
     let mut groups = Vec::with_capacity(request.groups.len());
     let mut pace = Pace::default();
     for group in request.groups {
         pace.advance().await;
-        let described = DescribeShareGroupOffsetsResponseGroup::default().with_group_id(group.group_id.clone());
-        groups.push(match describe(&context, group).await {
-            Ok(topics) => described.with_topics(topics),
-            Err(code) => {
-                described.with_error_code(code.code()).with_error_message(Some(StrBytes::from_static_str(code.name())))
-            }
-        });
+        let mut described = DescribeShareGroupOffsetsResponseGroup::default().with_group_id(group.group_id.clone());
+        match describe(&context, group, reached).await {
+            Ok(topics) => described.topics = topics,
+            Err(code) => fail(&mut described, code),
+        }
+        groups.push(described);
+    }
+
+    // The state of a coordinator that has moved meanwhile may be missing.
+    let is_described = |group: &DescribeShareGroupOffsetsResponseGroup| group.error_code == ErrorCode::None.code();
+    if groups.iter().any(is_described)
+        && let Err(code) = context.core.reach_share_coordinators().await
+    {
+        for group in groups.iter_mut().filter(|group| is_described(group)) {
+            pace.advance().await;
+            stepwise::map(std::mem::take(&mut group.topics), drop).await;
+            fail(group, code);
+        }
     }
     DescribeShareGroupOffsetsResponse::default().with_groups(groups)
+}
+
+fn fail(group: &mut DescribeShareGroupOffsetsResponseGroup, code: ErrorCode) {
+    group.error_code = code.code();
+    group.error_message = Some(StrBytes::from_static_str(code.name()));
 }
 
 async fn describe(
     context: &Context,
     group: DescribeShareGroupOffsetsRequestGroup,
+    reached: Result<(), ErrorCode>,
 ) -> Result<Vec<DescribeShareGroupOffsetsResponseTopic>, ErrorCode> {
-    match (read(context, &group.group_id.0).await, group.topics) {
+    match (read(context, &group.group_id.0, reached).await, group.topics) {
         (Ok(starts), Some(asked)) => Ok(describe_named(context, asked, &starts).await),
         (Ok(starts), None) => describe_all(context, &starts).await,
         (Err(code), None) => Err(code),
@@ -84,11 +103,13 @@ async fn describe(
     }
 }
 
-async fn read(context: &Context, group: &StrBytes) -> Result<Starts, ErrorCode> {
+/// `reached` tells whether this node has reached all state coordinators.
+async fn read(context: &Context, group: &StrBytes, reached: Result<(), ErrorCode>) -> Result<Starts, ErrorCode> {
     share::check_enabled(&context.core)?;
     context.check_group(Operation::Describe, group)?;
     context.allowance().check()?;
-    let states = context.core.with_share_coordinators(context.core.share_states(group)).await?;
+    reached?;
+    let states = context.core.share_states(group).await?;
     context.allowance().pay(size_of_val(states.as_slice()))?;
     let ends =
         share_queries::ends(&context.core, states.iter().map(|(name, ..)| (name.topic, name.partition)).collect())

@@ -60,9 +60,9 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
     }
     let begun = Vec::from_iter(begun);
     let reloaded = context.core.reload_share_group(&request.group_id.0, None, &begun).await;
-    share::note_begun(&context, &request.group_id.0, begun, true).await;
+    let noted = share::note_begun(&context, &request.group_id.0, begun, true).await;
     context.discard(request).await;
-    reloaded.map_or_else(failed, |()| AlterShareGroupOffsetsResponse::default().with_responses(responses))
+    reloaded.and(noted).map_or_else(failed, |()| AlterShareGroupOffsetsResponse::default().with_responses(responses))
 }
 
 fn failed(code: ErrorCode) -> AlterShareGroupOffsetsResponse {

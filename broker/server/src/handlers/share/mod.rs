@@ -219,28 +219,34 @@ pub async fn begin(
     for partition in &begun {
         pending.remove(partition);
     }
-    note_begun(context, group, begun, false).await;
+    if let Err(code) = note_begun(context, group, begun, false).await {
+        tracing::debug!(group = &**group, %code, "cannot record a share group's initialized partitions");
+    }
     pending
 }
 
 /// Records the initialized partitions in the group. With `create`, a missing group is created.
-pub async fn note_begun(context: &Context, group: &StrBytes, partitions: Vec<TopicIndex>, create: bool) {
-    if !partitions.is_empty() {
-        let id = group.clone();
-        note(context, group, move |shard, caller, now| shard.share_begun(&id, &partitions, create, caller, now)).await;
+pub async fn note_begun(
+    context: &Context,
+    group: &StrBytes,
+    partitions: Vec<TopicIndex>,
+    create: bool,
+) -> Result<(), ErrorCode> {
+    if partitions.is_empty() {
+        return Ok(());
     }
+    let id = group.clone();
+    note(context, group, move |shard, caller, now| shard.share_begun(&id, &partitions, create, caller, now)).await
 }
 
-async fn note<F>(context: &Context, group: &StrBytes, change: F)
+async fn note<F>(context: &Context, group: &StrBytes, change: F) -> Result<(), ErrorCode>
 where
     F: FnOnce(&mut GroupShard, &Caller<replies::ShareKept>, Now) -> Vec<Effect> + Send + 'static,
 {
-    let code = match groups::tell(context, group, change).await {
-        Ok(0) => return,
-        Ok(code) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
-        Err(code) => code,
-    };
-    tracing::debug!(group = &**group, %code, "cannot update a share group's initialized partitions");
+    match groups::tell(context, group, change).await? {
+        0 => Ok(()),
+        code => Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)),
+    }
 }
 
 type StoredPartitions = BTreeMap<uuid::Uuid, Vec<TopicIndex>>;
@@ -272,7 +278,7 @@ async fn forget(
     core.reload_share_group(group, topic, partitions).await?;
     if let Some(topic) = topic {
         let id = group.clone();
-        note(context, group, move |shard, caller, now| shard.share_forgotten(&id, topic, caller, now)).await;
+        note(context, group, move |shard, caller, now| shard.share_forgotten(&id, topic, caller, now)).await?;
     }
     Ok(())
 }
