@@ -56,19 +56,17 @@ pub(crate) fn may_serve(error: &Error) -> bool {
     }
 }
 
-/// The link's own addresses, and then those of the source's other known brokers.
-pub(crate) fn addresses(site: &impl Site, link: &Link) -> Vec<String> {
+/// A client for each of the link's own addresses, and for each of the source's other known brokers.
+/// A silent address then delays no other, and hides no error.
+pub(crate) fn each_address<S: Site>(site: &S, link: &Link) -> impl Iterator<Item = S::Source> {
     let own = link.spec.from.split(',').map(str::to_owned);
     let own_with_ports = metadata::addresses(&link.spec.from);
-    let others = site.known_brokers(link).into_iter().filter(|broker| !own_with_ports.contains(broker));
-    own.chain(others).collect()
-}
-
-/// The link's source, reached through these addresses.
-pub(crate) fn source_at<S: Site>(site: &S, link: &Link, addresses: &[String]) -> S::Source {
-    let mut link = link.clone();
-    link.spec.from = addresses.join(",");
-    site.source(&link)
+    let others = site.known_brokers(link).into_iter().filter(move |broker| !own_with_ports.contains(broker));
+    own.chain(others).map(|address| {
+        let mut link = link.clone();
+        link.spec.from = address;
+        site.source(&link)
+    })
 }
 
 /// Sends a request that every source of a link must know.

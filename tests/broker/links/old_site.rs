@@ -93,6 +93,9 @@ fn a_silent_first_address_hides_no_serving_source() {
     Site::at(cluster.get(2).bootstrap()).write("orders", &numbers(5..6));
     node.restart();
     west.refuses("link failover east --force", "the source still serves it");
+
+    west.run("link failover east --force --accept live-source");
+    becomes(true, || [2, 3].into_iter().any(|node| is_fenced(&Site::at(cluster.get(node).bootstrap()), "orders")));
     cluster.get(1).signal(thalweg_testkit::Signal::Continue);
 }
 

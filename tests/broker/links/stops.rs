@@ -195,6 +195,28 @@ fn the_loss_of_one_offset_stops_the_partition() {
 }
 
 #[test]
+fn a_source_that_goes_back_after_a_promotion_raises_no_group_past_the_shared_records() {
+    let ((mut source, east), (mut node, west)) = (one(), one());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..5));
+    east.commit("billing", "orders", 2);
+    take_snapshot(&mut source);
+    east.write("orders", &numbers(5..10));
+    west.mirror(&east);
+    west.says("link promote east --quiet 0s", "promoted 1 partition");
+    east.commit("billing", "orders", 3);
+    becomes(Some(3), || west.committed("billing", "orders"));
+
+    node.stop();
+    return_to_snapshot(&mut source);
+    east.write("orders", &numbers(105..112));
+    east.commit("billing", "orders", 9);
+    node.restart();
+    becomes(true, || west.committed("billing", "orders") > Some(3));
+    assert!(west.committed("billing", "orders") <= Some(5));
+}
+
+#[test]
 fn a_source_that_has_gone_back_neither_tears_a_transaction_nor_moves_a_group() {
     let ((mut source, east), (mut node, west)) = (one(), one());
     let commit = |times, topics: &[&str], value| {

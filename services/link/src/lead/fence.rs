@@ -2,35 +2,48 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_messages::link::{MetadataVersion, Problem};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use thalweg_messages::link::{MetadataVersion, Problem, Roles};
 use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, SourceFence, UnfencedSource};
 
 use super::Lead;
 use crate::life::old_site::{OldSite, Verdict};
 use crate::limits::FENCE_INTERVAL;
 use crate::remote::{self, FenceOrder};
-use crate::{Error, Result, Site, SourceCluster};
+use crate::{Error, Result, Site};
 
 const NO_FENCES: &str = "only a Thalweg cluster can be fenced; stop its producers, and delete the link";
 
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
-    // Its requests must not wait behind those of other tasks.
-    let mut addresses = remote::addresses(&lead.site, &lead.link);
-    let mut source = remote::source_at(&lead.site, &lead.link, &addresses);
     loop {
-        let known = remote::addresses(&lead.site, &lead.link);
-        if known != addresses {
-            source = remote::source_at(&lead.site, &lead.link, &known);
-            addresses = known;
-        }
-
         let outcome = match lead.current() {
-            Some(link) => fence_old_site(&lead.site, &source, &link).await,
+            Some(link) => fence_old_site(&lead.site, &link).await,
             None => Ok(()),
         };
         lead.note(Problem::Unfenced, outcome);
         lead.site.sleep(FENCE_INTERVAL).await;
     }
+}
+
+/// A client of the source's first address that answers, and the roles there.
+async fn reach<S: Site>(site: &S, link: &Link) -> Result<(S::Source, Roles)> {
+    let ask = async |source: S::Source| {
+        let roles = remote::roles(&source, link, false).await?;
+        Ok((source, roles.unwrap_or_default()))
+    };
+    let mut answers: FuturesUnordered<_> = remote::each_address(site, link).map(ask).collect();
+
+    let mut failure = None;
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok(found) => return Ok(found),
+            // A refusal says more than an address that is down.
+            Err(error) if failure.is_none() || remote::may_serve(&error) => failure = Some(error),
+            Err(_) => {}
+        }
+    }
+    Err(failure.expect("a link has an address"))
 }
 
 /// Empty if another link has taken the name.
@@ -46,14 +59,14 @@ fn unfenced<'a>(image: &'a ClusterImage, link: &'a Link) -> Vec<UnfencedSource<'
 ///
 /// # Errors
 /// While a topic's source is not known to be fenced.
-pub(crate) async fn fence_old_site(site: &impl Site, source: &impl SourceCluster, link: &Link) -> Result<()> {
+pub(crate) async fn fence_old_site(site: &impl Site, link: &Link) -> Result<()> {
     if unfenced(&site.image(), link).is_empty() {
         return Ok(());
     }
     if !link.is_thalweg {
         return Err(Error::Invalid(NO_FENCES.to_owned()));
     }
-    let roles = remote::roles(source, link, false).await?.unwrap_or_default();
+    let (source, roles) = reach(site, link).await?;
 
     // An operator may have undone the failover meanwhile, and a deposed leader would not know.
     let is_owed = unfenced(&site.image(), link).iter().any(|topic| topic.left.fence != SourceFence::Withheld);
@@ -86,7 +99,7 @@ pub(crate) async fn fence_old_site(site: &impl Site, source: &impl SourceCluster
     for (since, topics) in due {
         let sources = topics.iter().map(|topic| (topic.name, topic.left.id));
         let order = FenceOrder::of_sources(link, sources, Some(&roles), since, true);
-        match order.send(source, link).await {
+        match order.send(&source, link).await {
             Ok(()) => {
                 tracing::warn!(link = link.spec.name, topics = topics.len(), "a link has fenced the old site");
                 settled.extend(topics);

@@ -65,7 +65,7 @@ pub(super) async fn fail_back(
 
     // A fence that arrives during the request would count as another cluster's switch. The failback itself needs none.
     if !is_dry {
-        let _ = fence_old_site(site, &source, &link).await;
+        let _ = fence_old_site(site, &link).await;
     }
 
     let spec = LinkSpec { from, ..link.spec.clone() };

@@ -158,6 +158,14 @@ impl Targets {
         }
     }
 
+    /// With `None`, the partition gets no position.
+    pub(super) fn lower_end(&mut self, topic: &str, index: usize, limit: Option<i64>) {
+        let target = self.topics.get_mut(topic).filter(|target| target.is_promoted);
+        if let Some(end) = target.and_then(|target| target.ends.get_mut(index)) {
+            *end = (*end).min(limit);
+        }
+    }
+
     pub(super) fn remembered(mut self) -> Self {
         self.topics.values_mut().for_each(|target| target.is_remembered = true);
         self
@@ -197,7 +205,7 @@ pub(super) fn has_served(image: &ClusterImage, link: &Link, own_cluster: &str, r
 }
 
 /// Consumers may move after their topics. After a failover, the source's positions belong to other records.
-fn promoted<'a>(image: &'a ClusterImage, link: &'a Link) -> impl Iterator<Item = &'a Topic> {
+pub(super) fn promoted<'a>(image: &'a ClusterImage, link: &'a Link) -> impl Iterator<Item = &'a Topic> {
     let follows = matches!(link.state, LinkState::Active | LinkState::Promoted);
     let mirrors = image.mirrors(&link.spec.name).filter(move |(_, mirror)| follows && mirror.stage == Stage::Promoted);
     mirrors.map(|(topic, _)| &**topic).filter(|topic| !topic.succession.has_failed_over)

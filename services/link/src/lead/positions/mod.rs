@@ -9,6 +9,7 @@ mod echoes;
 mod leftovers;
 mod level_6;
 mod moved;
+mod shared;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,7 @@ pub(crate) use self::echoes::add_copied;
 pub(super) use self::leftovers::restore;
 pub(super) use self::level_6::lower;
 pub(crate) use self::moved::{Moved, hand_back};
+use self::shared::SharedEnds;
 use super::{Lead, Pace};
 use crate::limits::{
     GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL, OFFSETS_INTERVAL, RENEWAL_INTERVAL_MAX, RENEWALS_PER_RETENTION,
@@ -153,6 +155,7 @@ async fn prune<S: Site>(lead: &Lead<S>) {
 /// Follows the mirrors of a link without cuts, and the topics that this cluster serves.
 async fn follow<S: Site>(lead: &Lead<S>) {
     let mut echoes = Echoes::default();
+    let mut shared = SharedEnds::default();
     // Each round reads all offsets. Within the cuts' share of the bandwidth, that would make them rare.
     let own = lead.link.has_cuts.then(|| {
         let pace = Pace::new(lead.link.spec.bandwidth.map(|rate| rate.div_ceil(2)), lead.site.now());
@@ -163,7 +166,7 @@ async fn follow<S: Site>(lead: &Lead<S>) {
     loop {
         let began = lead.site.now();
         let with_mirrors = !lead.link.has_cuts && lead.has_mirror(Stage::is_copying);
-        let outcome = round(lead, source, with_mirrors, &mut echoes).await;
+        let outcome = round(lead, source, with_mirrors, &mut echoes, &mut shared).await;
 
         // A source that is switched off after a promotion is in order.
         let is_needed = with_mirrors || lead.has_prefix() && lead.has_mirror(Stage::is_copying);
@@ -172,7 +175,13 @@ async fn follow<S: Site>(lead: &Lead<S>) {
     }
 }
 
-async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, echoes: &mut Echoes) -> Result<()> {
+async fn round<S: Site>(
+    lead: &Lead<S>,
+    source: &S::Source,
+    with_mirrors: bool,
+    echoes: &mut Echoes,
+    shared: &mut SharedEnds,
+) -> Result<()> {
     let debts = lead.standby.lock().await.positions.pay_debts(lead).await;
     lead.note(Problem::RewoundGroups, debts);
 
@@ -184,11 +193,15 @@ async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, 
     if !lead.link.spec.follows.offsets || !with_mirrors && !has_served() {
         return Ok(());
     }
-    let read = read(source, &lead.link, &KINDS).await?;
+    // A source that returns from a backup uses its leader epochs again.
+    let read = read(source, &lead.link, &KINDS).await.inspect_err(|_| *shared = SharedEnds::default())?;
     lead.tell(Problem::SourceGroups, read.problem());
     let mut committed = read.clone();
     let echoed = echoes.separate(lead, source, &mut committed).await?;
     let source_topics = source.topics(Some(&read.topic_names())).await?;
+    if has_served() {
+        shared.compare(&lead.site, source, &lead.view().await, &source_topics).await?;
+    }
 
     // The view comes after the offsets, so that they are clamped as little as possible.
     let positions = &mut lead.standby.lock().await.positions;
@@ -203,6 +216,7 @@ async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, 
         Err(_) => {}
     }
     targets.withhold_unshared(&view, &source_topics);
+    shared.limit(&mut targets, &view, &source_topics);
 
     positions.note_pairings(&targets);
     positions.consumers.note_carried(echoed.consumers);

@@ -42,9 +42,8 @@ pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, leaving
     }
 
     let mut refusal = None;
-    // Each address gets its own client, so that a silent one delays no other and hides no error.
-    let ask = async |address| look(site, &remote::source_at(site, link, &[address]), link, leaving).await;
-    let mut answers: FuturesUnordered<_> = remote::addresses(site, link).into_iter().map(ask).collect();
+    let ask = async |source| look(site, &source, link, leaving).await;
+    let mut answers: FuturesUnordered<_> = remote::each_address(site, link).map(ask).collect();
     let search = async {
         while let Some(answer) = answers.next().await {
             match answer {
