@@ -100,8 +100,8 @@ impl PartitionLog {
 
     fn check_append(&self, entry: &LogEntry) -> Result<Option<BatchHeader>, AppendError> {
         let index = entry.index;
-        if index <= self.commit {
-            return Err(AppendError::Committed { index, commit: self.commit });
+        if index <= self.last_committed() {
+            return Err(AppendError::Committed { index, commit: self.last_committed() });
         }
         if index > self.last_index().next() {
             return Err(AppendError::Gap { index, last: self.last_index() });
@@ -135,7 +135,7 @@ impl PartitionLog {
 
     /// Removes the entries from `index` on. They must be uncommitted.
     pub(super) fn truncate(&mut self, index: RaftIndex) {
-        assert!(index > self.commit, "{}: truncating committed entry {index}", self.group);
+        assert!(index > self.last_committed(), "{}: truncating committed entry {index}", self.group);
         if self.last_index() >= index {
             self.direct.truncate(index);
         }

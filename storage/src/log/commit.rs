@@ -18,7 +18,31 @@ pub struct LogStartError {
     pub high_watermark: KafkaOffset,
 }
 
+/// The last batch that [`PartitionLog::commit_early`] has committed. It counts while it is after the commit index.
+#[derive(Clone, Copy, Default)]
+pub(super) struct EarlyCommit {
+    pub(super) index: RaftIndex,
+    pub(super) next_offset: KafkaOffset,
+}
+
 impl PartitionLog {
+    /// Commits the batches up to `index` for readers, before they are durable here (docs/adr/0085). Flushes and
+    /// checkpoints still wait for [`Self::commit`]. So does any other kind of entry, and all that follows it.
+    pub fn commit_early(&mut self, index: RaftIndex) {
+        let entries = self.tail.from(self.last_committed().next());
+        for held in entries.take_while(|held| held.entry.index <= index && held.is_batch()) {
+            if let Some(part) = held.part {
+                self.transactions.commit(part, held.base_offset);
+            }
+            self.early_commit = EarlyCommit { index: held.entry.index, next_offset: held.next_offset };
+        }
+    }
+
+    /// The last entry that is committed, early or not.
+    pub fn last_committed(&self) -> RaftIndex {
+        self.commit.max(self.early_commit.index)
+    }
+
     /// Commits the entries up to `index` and returns the high watermark. An index that is already committed has no
     /// effect.
     ///
@@ -32,7 +56,7 @@ impl PartitionLog {
             entry.undo = None;
             add(&self.shared.memory.committed_bytes, entry.size_bytes());
             self.high_watermark = entry.next_offset;
-            if let Some(part) = entry.part {
+            if let Some(part) = entry.part.filter(|_| self.commit > self.early_commit.index) {
                 self.transactions.commit(part, entry.base_offset);
             }
             if entry.is_batch() {

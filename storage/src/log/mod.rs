@@ -54,6 +54,7 @@ pub(crate) mod transactions;
 
 pub use self::append::AppendError;
 pub use self::cache_share::CacheShare;
+use self::commit::EarlyCommit;
 pub use self::commit::LogStartError;
 pub(crate) use self::compact::plan::Cleanable;
 pub use self::compact::{Compacted, CompactionBudget};
@@ -128,8 +129,9 @@ pub struct PartitionLog {
     /// The last entry that is in segments (or, if Raft-only, in `offset_map`).
     pub(crate) flushed: LogPoint,
     pub(crate) commit: RaftIndex,
-    /// The offset after the committed entries.
+    /// The offset after the entry at `commit`.
     pub(crate) high_watermark: KafkaOffset,
+    early_commit: EarlyCommit,
     /// The offset up to which a leader with write caching serves uncommitted entries.
     exposed: KafkaOffset,
     /// Whether this replica is the leader. Only the budget for unflushed entries depends on it.
@@ -198,6 +200,7 @@ impl PartitionLog {
             flushed: start,
             commit: start.index,
             high_watermark: start.next_offset,
+            early_commit: EarlyCommit::default(),
             exposed: KafkaOffset::ZERO,
             is_led_here: false,
             tail: Tail::default(),
@@ -327,12 +330,12 @@ impl PartitionLog {
 
     /// The limit for consumers. Only with write caching does it pass [`Self::committed_offset`].
     pub fn high_watermark(&self) -> KafkaOffset {
-        self.high_watermark.max(self.exposed)
+        self.committed_offset().max(self.exposed)
     }
 
-    /// The offset after the committed entries.
+    /// The offset after the committed entries, also those of [`Self::commit_early`].
     pub fn committed_offset(&self) -> KafkaOffset {
-        self.high_watermark
+        self.high_watermark.max(self.early_commit.next_offset)
     }
 
     /// The limit for `read_committed` consumers: the first offset of the oldest open transaction, or the high watermark

@@ -111,6 +111,7 @@ impl PartitionLog {
         self.compacted = self.flushed;
         self.forget_raft_only_before(self.flushed.index.next());
         (self.high_watermark, self.exposed, self.expired_end) = (offset, KafkaOffset::ZERO, KafkaOffset::ZERO);
+        self.early_commit = Default::default();
         self.compaction.reach = self.compaction.reach.min(rewind.stable_offset());
         self.compaction.earlier_reach = self.compaction.earlier_reach.min(rewind.stable_offset());
         self.compaction.earlier_sealed_end = self.compaction.earlier_sealed_end.min(rewind.stable_offset());

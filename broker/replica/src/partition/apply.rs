@@ -4,7 +4,7 @@ use thalweg_model::metadata::Leader;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 use thalweg_raft::{RoleChange, node_id};
-use thalweg_raft_types::{LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{GroupId, LogEntry, RaftIndex, Term};
 
 use super::in_sync::Replication;
 use super::{Ack, Partition, Role};
@@ -91,13 +91,34 @@ impl Partition {
     /// Advances the high watermark over committed entries, resolves their acks and wakes waiting fetches.
     pub fn apply(&mut self, committed: &[LogEntry]) {
         let Some(last) = committed.last() else { return };
-        let (before, committed_before) = (self.high_watermark(), self.committed_offset());
-        self.log.borrow_mut().commit(last.index);
-        if let Role::Elected(term) = self.role
-            && last.term == term
-        {
-            self.role = Role::Leader(term);
+        self.commit_with(|partition| {
+            partition.log.borrow_mut().commit(last.index);
+            if partition.role == Role::Elected(last.term) {
+                partition.role = Role::Leader(last.term);
+            }
+        });
+    }
+
+    /// Acknowledges and serves the batches that a majority has without this leader, whose own write is still in flight
+    /// (docs/adr/0085). Returns false if `commit` is no news.
+    pub fn apply_early(&mut self, commit: RaftIndex) -> bool {
+        // Nobody waits for a single batch of a mirror, and the controller applies its entries from Raft.
+        let has_clients = self.serves() && !self.is_mirror() && self.group != GroupId::CONTROLLER;
+        if !has_clients || commit <= self.log.borrow().last_committed() {
+            return false;
         }
+        self.commit_with(|partition| partition.log.borrow_mut().commit_early(commit));
+
+        // acks=1 must not wait longer than acks=all.
+        let committed = self.log.borrow().last_committed();
+        let answered = self.written_acks.iter_mut().take_while(|ack| ack.index <= committed);
+        answered.filter_map(|ack| ack.sender.take()).for_each(|sender| _ = sender.send(Ok(())));
+        true
+    }
+
+    fn commit_with(&mut self, commit: impl FnOnce(&mut Self)) {
+        let (before, committed_before) = (self.high_watermark(), self.committed_offset());
+        commit(self);
         self.expose();
         self.follow_high_watermark(before);
         if committed_before < before && committed_before < self.committed_offset() {

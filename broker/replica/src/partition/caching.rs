@@ -79,7 +79,7 @@ impl Partition {
         if self.cached.runs.is_empty() {
             return;
         }
-        let commit = self.log.borrow().commit_index();
+        let commit = self.log.borrow().last_committed();
         if let Some(index) = self.cached.advance(commit).filter(|_| self.serves()) {
             self.log.borrow_mut().expose(index);
             if self.voters >= self.config.min_insync_replicas {

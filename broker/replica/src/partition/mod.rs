@@ -134,7 +134,7 @@ enum Role {
     Leader(Term),
 }
 
-/// Resolves once the entry at `index` is durable on this replica.
+/// Resolves once the entry at `index` is durable on this replica, or committed.
 struct WrittenAck {
     index: RaftIndex,
     sender: Option<oneshot::Sender<Result<(), ErrorCode>>>,

@@ -219,7 +219,9 @@ fn groups_of<'a>(image: &ClusterImage, partitions: impl Iterator<Item = &'a Topi
 /// `None` while the answer could still grow: before the replica has all records in its segments, and holds compaction.
 async fn compacted_end(host: &impl ReplicaHost, group: GroupId, end: i64) -> Option<i64> {
     let log = host.replicas().with(group, |it| {
-        (it.stage() == Some(Stage::Returning) && it.committed_offset().0 >= end).then(|| Rc::clone(&it.log))
+        let log = it.log.borrow();
+        let is_flushable = log.committed_offset().0 >= end && log.last_committed() == log.commit_index();
+        (it.stage() == Some(Stage::Returning) && is_flushable).then(|| Rc::clone(&it.log))
     })??;
     match flush(&log, FlushMode::FullBlocks).await {
         Ok(()) => return Some(log.borrow().compactable_up_to().0),

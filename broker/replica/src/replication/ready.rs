@@ -77,6 +77,9 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
     if !ready.committed.is_empty() {
         apply(host, &partition, &ready.committed);
     }
+    if hard_state.is_some_and(|state| partition.borrow_mut().apply_early(state.commit)) {
+        replicas.progress.raise();
+    }
     if let Some(index) = ready.received {
         partition.borrow_mut().note_received(index);
     }

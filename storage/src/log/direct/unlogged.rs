@@ -1,7 +1,7 @@
 //! A log's newest entries that the write-ahead log does not make durable yet. They gather for a direct append, are
 //! deferred by write caching, or are being written directly. `store/unlogged.rs` decides when they are written.
 //!
-//! **Invariant:** unlogged entries only extend the log, and are not committed. Any other record of their group follows
+//! **Invariant:** unlogged entries only extend the log, and follow its commit index. Any other record of their group follows
 //! them in the write-ahead log, unless it concerns only earlier entries.
 
 use std::collections::VecDeque;

@@ -47,7 +47,7 @@ impl PartitionLog {
         self.transient.is_held_until = None;
     }
 
-    /// The open transactions at the commit index, with their first offsets.
+    /// The open transactions at [`Self::committed_offset`], with their first offsets.
     pub fn open_transactions(&self) -> Vec<(thalweg_protocol::ProducerId, KafkaOffset)> {
         self.transactions.open()
     }
