@@ -74,6 +74,8 @@ pub(crate) struct Group {
     pub(crate) delays_commit_notices: bool,
     /// The last entry that is not a batch.
     last_raft_only: u64,
+    /// The next ready sends them.
+    has_unsent_proposals: bool,
     pub(crate) is_dirty: bool,
 }
 

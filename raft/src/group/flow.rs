@@ -3,6 +3,7 @@
 use std::mem;
 
 use raft::{Ready, eraftpb};
+use thalweg_protocol::Few;
 use thalweg_raft_types::{EntryKind, Limit, LogEntry, RaftIndex, Term};
 
 use super::receipts::is_acceptance;
@@ -28,9 +29,7 @@ impl Group {
         // A message would only add the checks of a membership change, and that of a removed leader, which has stepped down.
         if entry.get_entry_type() == eraftpb::EntryType::EntryNormal {
             let is_appended = raft.append_entry(&mut [entry]);
-            if is_appended {
-                raft.bcast_append();
-            }
+            self.has_unsent_proposals |= is_appended;
             return is_appended;
         }
 
@@ -45,6 +44,9 @@ impl Group {
     pub(crate) fn take(&mut self) -> GroupReady {
         let mut out = GroupReady::empty(self.id);
         out.messages = mem::take(&mut self.released);
+        if mem::take(&mut self.has_unsent_proposals) && self.is_leader() {
+            self.send_proposals();
+        }
         if self.node.has_ready() {
             self.take_library_ready(&mut out);
         }
@@ -54,6 +56,23 @@ impl Group {
         out.membership = mem::take(&mut self.membership_changes);
         (out.read_entries, out.snapshot_wanted) = self.node.mut_store().take_requests();
         out
+    }
+
+    /// A turn's proposals share an append to each follower, as far as they fit one.
+    fn send_proposals(&mut self) {
+        let raft = &mut self.node.raft;
+        let last = raft.raft_log.last_index();
+        let followers: Few<u64> = raft.prs().iter().map(|(id, _)| *id).filter(|id| *id != raft.id).collect();
+        for follower in followers {
+            let mut previous = 0;
+            // A follower that is paused, probed or far behind makes no progress here.
+            while let Some(next) = raft.prs().get(follower).map(|progress| progress.next_idx)
+                && (previous + 1..=last).contains(&next)
+            {
+                raft.send_append(follower);
+                previous = next;
+            }
+        }
     }
 
     fn take_library_ready(&mut self, out: &mut GroupReady) {

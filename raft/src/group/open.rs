@@ -72,6 +72,7 @@ impl Group {
             unreadable,
             torn_up_to,
             quiescence: Default::default(),
+            has_unsent_proposals: false,
             is_dirty: false,
         };
         group.receipts.last_change = last_change;
