@@ -1,7 +1,7 @@
 //! Requests to a registry: failover, retries, and errors with hints.
 
-use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -21,6 +21,7 @@ use crate::failure::Failure;
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const ANSWER_SIZE_MAX_BYTES: u64 = 1 << 30;
+pub(super) const CONNECTIONS_MAX: usize = 16;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// A write timed out, could not be forwarded, or found no leader.
 const TRANSIENT_CODES: [u32; 3] = [50002, 50003, 50004];
@@ -30,7 +31,7 @@ pub(super) struct Client {
     agent: Agent,
     endpoints: Vec<Endpoint>,
     /// The endpoint that answered last.
-    current: Cell<usize>,
+    current: AtomicUsize,
     timeout: Duration,
 }
 
@@ -57,6 +58,8 @@ pub fn agent(tls: Option<Arc<ClientConfig>>, timeout: Duration) -> Agent {
         .timeout_global(Some(timeout))
         .http_status_as_error(false)
         .max_redirects(0)
+        .max_idle_connections(CONNECTIONS_MAX)
+        .max_idle_connections_per_host(CONNECTIONS_MAX)
         .proxy(None)
         .user_agent("thalweg");
     let connector = ().chain(TcpConnector::default()).chain(TlsConnector(tls));
@@ -66,7 +69,7 @@ pub fn agent(tls: Option<Arc<ClientConfig>>, timeout: Duration) -> Agent {
 impl Client {
     pub(super) fn new(endpoints: Endpoints, timeout: Duration) -> Self {
         let agent = agent(endpoints.tls, timeout);
-        Self { agent, endpoints: endpoints.list, current: Cell::new(0), timeout }
+        Self { agent, endpoints: endpoints.list, current: AtomicUsize::new(0), timeout }
     }
 
     pub(super) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
@@ -107,13 +110,13 @@ impl Client {
         body: Option<&str>,
     ) -> Result<(&Endpoint, u16, Vec<u8>), Failure> {
         let mut failure = Failure::usage("the schema registry's URL is empty");
-        let in_turn = self.endpoints.iter().enumerate().cycle().skip(self.current.get());
+        let in_turn = self.endpoints.iter().enumerate().cycle().skip(self.current.load(Ordering::Relaxed));
         for (index, endpoint) in in_turn.take(self.endpoints.len()) {
             // The registry may close an idle connection just as it is used again.
             let send = || self.send(endpoint, method, path, body);
             match send().or_else(|error| if is_closed(&error) { send() } else { Err(error) }) {
                 Ok((status, answer)) => {
-                    self.current.set(index);
+                    self.current.store(index, Ordering::Relaxed);
                     return Ok((endpoint, status, answer));
                 }
                 Err(error) => failure = unreachable(&endpoint.url, &error),

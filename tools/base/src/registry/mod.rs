@@ -7,6 +7,7 @@ mod references;
 mod tls;
 
 use std::collections::BTreeMap;
+use std::{panic, thread};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::Deserialize;
@@ -63,6 +64,24 @@ impl Registry {
     pub fn open(global: &Global, address: &Address, overrides: &Overrides) -> Result<Self, Failure> {
         progress::show_by_default("waiting for the schema registry");
         Ok(Self(http::Client::new(address.resolve(global, overrides)?, global.timeout())))
+    }
+
+    /// Asks about each item on several connections at once, because the API takes no lists of subjects.
+    pub fn each<I: Sync, T: Send, E: Send>(
+        &self,
+        items: &[I],
+        ask: impl Fn(&Self, &I) -> Result<T, E> + Sync,
+    ) -> Result<Vec<T>, E> {
+        let ask_all = |some: &[I]| some.iter().map(|item| ask(self, item)).collect::<Result<Vec<T>, E>>();
+        let shares = items.chunks(items.len().div_ceil(http::CONNECTIONS_MAX).max(1));
+        thread::scope(|scope| {
+            let askers: Vec<_> = shares.map(|some| scope.spawn(move || ask_all(some))).collect();
+            let mut answers = Vec::with_capacity(items.len());
+            for asker in askers {
+                answers.extend(asker.join().unwrap_or_else(|cause| panic::resume_unwind(cause))?);
+            }
+            Ok(answers)
+        })
     }
 
     /// The cluster that stores the schemas.

@@ -40,11 +40,8 @@ pub(super) fn run(registry: &Registry, Arguments { prefixes }: &Arguments) -> Re
         scopes.extend(version.aliases.iter().cloned());
     }
     scopes.retain(|scope| is_chosen(scope));
-    let mut settings = Vec::new();
-    for (done, scope) in scopes.iter().enumerate() {
-        progress::show(format!("read the settings of {done} of {} subjects", scopes.len()));
-        settings.push(Settings::fetch(registry, scope)?);
-    }
+    progress::show(format!("reading the settings of {} subjects", scopes.len()));
+    let mut settings = registry.each(&Vec::from_iter(scopes), |registry, scope| Settings::fetch(registry, scope))?;
     settings.retain(|own| own.config.is_some() || own.mode.is_some());
     let subjects = chosen.keys().map(|(subject, _)| subject).collect::<BTreeSet<_>>().len();
     let summary =

@@ -35,9 +35,11 @@ pub(super) fn section(registry: &Registry) -> Result<Tree> {
 
     let subjects = listing.subjects.keys().copied();
     let scopes: BTreeSet<&str> = subjects.flat_map(|subject| [context_of(subject), subject]).chain([""]).collect();
+    let scopes = Vec::from_iter(scopes);
+    let configs = registry.each(&scopes, |registry, scope| registry.config(scope))?;
     let mut levels = BTreeMap::new();
-    for scope in &scopes {
-        if let Some(level) = registry.config(scope)?.as_ref().and_then(Config::level) {
+    for (scope, config) in scopes.iter().zip(configs) {
+        if let Some(level) = config.as_ref().and_then(Config::level) {
             levels.insert(*scope, level.to_owned());
         }
     }

@@ -58,11 +58,19 @@ fn plan_levels<'a>(
     registry: &Registry,
     wanted: &'a BTreeMap<String, Subject>,
 ) -> Result<BTreeSet<&'a str>> {
+    let scope_of = |name: &'a String| if name == REGISTRY { "" } else { name.as_str() };
+    let with_levels = wanted.iter().filter_map(|(name, subject)| Some((name, subject, subject.compatibility?)));
+    let with_levels: Vec<_> = with_levels.collect();
+    let scopes: Vec<&str> = with_levels.iter().map(|(name, ..)| scope_of(name)).collect();
+    let configs = registry.each(&scopes, |registry, scope| registry.config(scope).map_err(|error| (*scope, error)));
+    let configs = configs.map_err(|(scope, error)| {
+        let name = if scope.is_empty() { REGISTRY } else { scope };
+        wanted[name].place.blame()(error)
+    })?;
+
     let mut changed = BTreeSet::new();
-    for (name, subject) in wanted {
-        let Some(level) = subject.compatibility else { continue };
-        let scope = if name == REGISTRY { "" } else { name };
-        let config = registry.config(scope).map_err(subject.place.blame())?;
+    for ((name, subject, level), config) in with_levels.into_iter().zip(configs) {
+        let scope = scope_of(name);
         let before = config.as_ref().and_then(Config::level).unwrap_or("(default)");
         if before != level {
             changed.insert(name.as_str());
