@@ -11,6 +11,7 @@ pub enum Problem {
     Cut,
     CutOffsets,
     HeldGroups,
+    SilentCoordinators,
     SourceGroups,
     GroupOffsets,
     SharePositions,
@@ -34,8 +35,9 @@ impl Problem {
     /// Settings that the mirrors or the groups lack.
     pub const SETTINGS: [Self; 3] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings];
     /// Positions, rules and quotas that this cluster lacks.
-    pub const STATE: [Self; 11] = [
+    pub const STATE: [Self; 12] = [
         Self::HeldGroups,
+        Self::SilentCoordinators,
         Self::CutOffsets,
         Self::SourceGroups,
         Self::GroupOffsets,
@@ -60,6 +62,7 @@ impl Problem {
             Self::Cut => "the cut",
             Self::CutOffsets => "the cut's offsets",
             Self::HeldGroups => "these groups keep the offsets of an earlier cut",
+            Self::SilentCoordinators => "the cut may lack groups, because these coordinators of the source are silent",
             Self::SourceGroups => "the source's groups",
             Self::GroupOffsets => "the groups' offsets",
             Self::SharePositions => "the share groups' positions",

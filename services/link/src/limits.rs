@@ -40,6 +40,8 @@ pub(crate) const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) const SWITCH_INTERVAL: Duration = Duration::from_millis(25);
 pub(crate) const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) const GROUPS_IN_FLIGHT_MAX: usize = 16;
+/// The groups whose positions share a request to their coordinator.
+pub(crate) const GROUPS_PER_READ_MAX: usize = 100;
 
 /// A failed cut has held transactions up, so the next one waits.
 pub(crate) const CUT_RETRY: Duration = Duration::from_secs(3);

@@ -18,7 +18,7 @@ use thalweg_replica::orders::mirror::{Done, Order};
 use thalweg_service::cluster::{Cluster, TopicOffsets};
 use uuid::Uuid;
 
-use crate::{Record, Result};
+use crate::{Error, Record, Result};
 
 /// Implemented by the service in `thalwegd`, and by the simulation.
 pub trait Site: Cluster {
@@ -29,7 +29,7 @@ pub trait Site: Cluster {
 
     /// It connects on first use.
     fn source(&self, link: &Link) -> Self::Source;
-    /// The addresses of the brokers that the link's source has last named to this node.
+    /// The addresses of the brokers that the link's source has named to this node.
     fn known_brokers(&self, _link: &Link) -> Vec<String> {
         Vec::new()
     }
@@ -79,7 +79,11 @@ pub trait SourceCluster: Clone + 'static {
     fn lane(&self, broker: i32) -> Self::Lane;
 
     async fn groups(&self) -> Result<Groups>;
-    async fn positions(&self, kind: GroupKind, group: &str) -> Result<TopicOffsets>;
+    /// In the order of `groups`.
+    async fn positions_of(&self, groups: &[(GroupKind, &str)]) -> Result<Vec<Result<TopicOffsets>>>;
+    async fn positions(&self, kind: GroupKind, group: &str) -> Result<TopicOffsets> {
+        self.positions_of(&[(kind, group)]).await?.pop().ok_or_else(Error::unexpected_reply)?
+    }
     /// The groups that may have settings.
     async fn configured_groups(&self) -> Result<Vec<String>>;
     /// `None` for the rules of a cluster without an authorizer.

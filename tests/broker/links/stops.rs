@@ -197,13 +197,13 @@ fn the_loss_of_one_offset_stops_the_partition() {
 #[test]
 fn a_source_that_goes_back_after_a_promotion_raises_no_group_past_the_shared_records() {
     let ((mut source, east), (mut node, west)) = (one(), one());
-    east.run("topic create orders");
-    east.write("orders", &numbers(0..5));
+    east.run("topic create orders other");
+    ["orders", "other"].iter().for_each(|topic| east.write(topic, &numbers(0..5)));
     east.commit("billing", "orders", 2);
     take_snapshot(&mut source);
     east.write("orders", &numbers(5..10));
     west.mirror(&east);
-    west.says("link promote east --quiet 0s", "promoted 1 partition");
+    west.says("link promote east --quiet 0s", "promoted 2 partitions");
     east.commit("billing", "orders", 3);
     becomes(Some(3), || west.committed("billing", "orders"));
 
@@ -213,7 +213,19 @@ fn a_source_that_goes_back_after_a_promotion_raises_no_group_past_the_shared_rec
     east.commit("billing", "orders", 9);
     node.restart();
     becomes(true, || west.committed("billing", "orders") > Some(3));
-    assert!(west.committed("billing", "orders") <= Some(5));
+    let raised = west.committed("billing", "orders");
+    assert!(raised <= Some(5));
+
+    // Without its records the source shows no fork. The other group marks the end of a round.
+    node.stop();
+    east.run("topic trim orders:0 --before 12");
+    east.commit("marker", "other", 1);
+    node.restart();
+    becomes(Some(1), || west.committed("marker", "other"));
+    east.commit("billing", "orders", 12);
+    east.commit("marker", "other", 2);
+    becomes(Some(2), || west.committed("marker", "other"));
+    assert_eq!(west.committed("billing", "orders"), raised);
 }
 
 #[test]

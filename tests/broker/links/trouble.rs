@@ -302,3 +302,21 @@ fn a_failback_does_without_a_group_coordinator_and_moves_its_groups_later() {
     cluster.node(coordinator).restart();
     becomes(Some(2), || east.committed("readers", "orders"));
 }
+
+#[test]
+fn a_switch_names_a_coordinator_that_was_down_before_the_link() {
+    let options =
+        super::options().property("offsets.topic.replication.factor", 1).property("offsets.topic.num.partitions", 3);
+    let mut cluster = thalweg_testkit::Cluster::start::<3>(options.property("thalweg.balance.enable", false));
+    let (east, (_west, west)) = (Site::at(cluster.get(1).bootstrap()), one());
+    east.run("topic create orders -r 3");
+    east.write("orders", &numbers(0..5));
+    east.commit("billing", "orders", 3);
+    let leaders = east.leaders("__consumer_offsets").unwrap();
+    cluster.node(leaders.into_iter().find(|node| *node != 1).unwrap()).stop();
+
+    west.mirror(&east);
+    west.says("link status", "coordinators of the source are silent");
+    west.says("link failover east --rehearsal --dry-run", "coordinators of the source are silent");
+    west.refuses("link promote east --quiet 0s", "missing-offsets");
+}

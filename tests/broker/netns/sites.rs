@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_testkit::{Broker, have, operate, scratch_dir};
+use thalweg_testkit::{Broker, eventually, have, operate, scratch_dir, try_operate};
 
 use crate::hosts::on_two_sites;
 use crate::jvm::{Jars, Jvm};
@@ -70,5 +70,39 @@ fn a_word_count_is_exact_through_a_failover_and_a_failback() {
         let received = received_bytes(&hosts.nodes[..3]);
         assert!((1..HISTORY_BYTES as u64 / 4).contains(&received), "the failback copied {received} bytes");
         suite::run(EXPECTED, word_count(&east, "third", 1000), &suite::log_path(EXPECTED.suite));
+    });
+}
+
+#[test]
+fn a_broker_that_is_cut_off_neither_hides_its_site_nor_keeps_the_fence_from_it() {
+    on_two_sites(|hosts| {
+        let [cut_off, east, west] = [1, 2, 4].map(|host| hosts.node(host).bootstrap().to_owned());
+        let status_says = |text: &str| {
+            eventually(|| {
+                try_operate(&west, "link status").and_then(|said| if said.contains(text) { Ok(()) } else { Err(said) })
+            });
+        };
+        operate(&east, "topic create orders sole -r 3");
+        for (topic, replicas) in [("orders", "2,3,1"), ("sole", "1")] {
+            operate(&east, &format!("reassign start --topic {topic} --replicas {replicas}"));
+        }
+        operate(&west, &format!("link create east --from {cut_off} --topics .*"));
+        status_says("cut from");
+
+        hosts.deafen(1, &[2, 3]);
+        [2, 3].into_iter().for_each(|host| hosts.deafen(host, &[1]));
+        eventually(|| {
+            (hosts.node(1).metric("thalweg_peer_up") == 0).then_some(()).ok_or("node 1 sees peers".to_owned())
+        });
+        let refusal = try_operate(&west, "link failover east --topics orders --force").unwrap_err();
+        assert!(refusal.contains("live-source"), "{refusal}");
+
+        operate(&west, "link failover east --force --accept live-source");
+        status_says("a leader of its `sole` has not confirmed the fence");
+        assert!(operate(&east, "topic describe orders").contains("fenced"));
+
+        hosts.heal();
+        let is_settled = |said: String| if said.contains("is not fenced") { Err(said) } else { Ok(()) };
+        eventually(|| try_operate(&west, "link status").and_then(is_settled));
     });
 }

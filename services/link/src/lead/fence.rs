@@ -1,17 +1,19 @@
 //! Fences the old site after a failover, as soon as it answers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use thalweg_messages::link::{MetadataVersion, Problem, Roles};
+use thalweg_messages::link::{MetadataVersion, Problem};
 use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, SourceFence, UnfencedSource};
 
 use super::Lead;
+use crate::life::is_other_topic;
 use crate::life::old_site::{OldSite, Verdict};
 use crate::limits::FENCE_INTERVAL;
 use crate::remote::{self, FenceOrder};
-use crate::{Error, Result, Site};
+use crate::{Error, Result, Site, SourceCluster};
 
 const NO_FENCES: &str = "only a Thalweg cluster can be fenced; stop its producers, and delete the link";
 
@@ -24,26 +26,6 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
         lead.note(Problem::Unfenced, outcome);
         lead.site.sleep(FENCE_INTERVAL).await;
     }
-}
-
-/// A client of the source's first address that answers, and the roles there.
-async fn reach<S: Site>(site: &S, link: &Link) -> Result<(S::Source, Roles)> {
-    let ask = async |source: S::Source| {
-        let roles = remote::roles(&source, link, false).await?;
-        Ok((source, roles.unwrap_or_default()))
-    };
-    let mut answers: FuturesUnordered<_> = remote::each_address(site, link).map(ask).collect();
-
-    let mut failure = None;
-    while let Some(answer) = answers.next().await {
-        match answer {
-            Ok(found) => return Ok(found),
-            // A refusal says more than an address that is down.
-            Err(error) if failure.is_none() || remote::may_serve(&error) => failure = Some(error),
-            Err(_) => {}
-        }
-    }
-    Err(failure.expect("a link has an address"))
 }
 
 /// Empty if another link has taken the name.
@@ -66,7 +48,37 @@ pub(crate) async fn fence_old_site(site: &impl Site, link: &Link) -> Result<()> 
     if !link.is_thalweg {
         return Err(Error::Invalid(NO_FENCES.to_owned()));
     }
-    let (source, roles) = reach(site, link).await?;
+
+    // A broker that is cut off from the others answers, and cannot set a fence. So each one is tried to the end.
+    let mut attempts: FuturesUnordered<_> =
+        remote::each_address(site, link).map(|source| attempt(site, source, link)).collect();
+    let mut failure = None;
+    while let Some(outcome) = attempts.next().await {
+        match outcome {
+            Ok(progress) => {
+                progress.record(site, link).await?;
+                let Some(reason) = progress.obstacle else { return Ok(()) };
+                failure = Some(Error::Invalid(reason));
+            }
+            // Any answer says more than an address that is down.
+            Err(error) if failure.is_none() || remote::may_serve(&error) => failure = Some(error),
+            Err(_) => {}
+        }
+    }
+    Err(failure.expect("a link has an address"))
+}
+
+/// The outcome of an attempt through one broker. Topics have their names in this cluster.
+struct Progress {
+    image: Arc<ClusterImage>,
+    settled: BTreeSet<String>,
+    withheld: BTreeSet<String>,
+    /// Why some topic is not settled.
+    obstacle: Option<String>,
+}
+
+async fn attempt<S: Site>(site: &S, source: S::Source, link: &Link) -> Result<Progress> {
+    let roles = remote::roles(&source, link, false).await?.unwrap_or_default();
 
     // An operator may have undone the failover meanwhile, and a deposed leader would not know.
     let is_owed = unfenced(&site.image(), link).iter().any(|topic| topic.left.fence != SourceFence::Withheld);
@@ -75,40 +87,76 @@ pub(crate) async fn fence_old_site(site: &impl Site, link: &Link) -> Result<()> 
     }
     let image = site.image();
     let own_cluster = site.cluster_id();
+    let mut progress =
+        Progress { image: Arc::clone(&image), settled: BTreeSet::new(), withheld: BTreeSet::new(), obstacle: None };
 
     let mut due = BTreeMap::<MetadataVersion, Vec<UnfencedSource<'_>>>::new();
-    let mut settled = Vec::new();
-    let mut withheld = Vec::new();
-    let mut outcome = Ok(());
+    let mut unconfirmed = Vec::new();
     for topic in unfenced(&image, link) {
-        let role = roles.get(link.source_name(topic.name));
-        match OldSite::new(link, &own_cluster, topic.left.id, role).judge(topic.left) {
+        let source_name = link.source_name(topic.name);
+        let old_site = OldSite::new(link, &own_cluster, topic.left.id, roles.get(source_name));
+        match old_site.judge(topic.left) {
             Verdict::Fence(since) => due.entry(since).or_default().push(topic),
-            Verdict::Settle => settled.push(topic),
+            Verdict::Settle if old_site.is_fenced() => unconfirmed.push(topic),
+            Verdict::Settle => drop(progress.settled.insert(topic.name.to_owned())),
             Verdict::Withhold(rival) => {
                 if topic.left.fence != SourceFence::Withheld {
-                    withheld.push(topic);
+                    progress.withheld.insert(topic.name.to_owned());
                 }
-                let reason = format!("its `{}` is left alone, because {rival}", link.source_name(topic.name));
-                outcome = outcome.and(Err(Error::Invalid(reason)));
+                progress.obstacle.get_or_insert_with(|| format!("its `{source_name}` is left alone, because {rival}"));
             }
         }
     }
-    record(site, &image, link, &withheld, SourceFence::Withheld).await?;
 
     for (since, topics) in due {
         let sources = topics.iter().map(|topic| (topic.name, topic.left.id));
-        let order = FenceOrder::of_sources(link, sources, Some(&roles), since, true);
-        match order.send(&source, link).await {
-            Ok(()) => {
-                tracing::warn!(link = link.spec.name, topics = topics.len(), "a link has fenced the old site");
-                settled.extend(topics);
-            }
-            Err(error) => outcome = Err(error),
-        }
+        FenceOrder::of_sources(link, sources, Some(&roles), since, true).send(&source, link).await?;
+        unconfirmed.extend(topics);
     }
-    record(site, &image, link, &settled, SourceFence::Settled).await?;
-    outcome
+    progress.confirm(&source, link, &unconfirmed).await?;
+    Ok(progress)
+}
+
+impl Progress {
+    /// Settles the topics whose leaders have the fence, and those that are gone. A leader without it takes writes.
+    async fn confirm(&mut self, source: &impl SourceCluster, link: &Link, topics: &[UnfencedSource<'_>]) -> Result<()> {
+        if topics.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<&str> = topics.iter().map(|topic| link.source_name(topic.name)).collect();
+        let confirmed =
+            remote::fenced_ends(source, link, names.iter().map(|name| (*name).to_owned()).collect()).await?;
+        let present = source.topics(Some(&names)).await?;
+        let ids: BTreeMap<&str, _> = present.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
+
+        for (topic, name) in topics.iter().zip(names) {
+            let is_gone = match ids.get(name) {
+                Some(id) => is_other_topic(*id, topic.left.id),
+                None => !confirmed.contains_key(name) && source.is_deleted(name).await?,
+            };
+            if is_gone || confirmed.contains_key(name) {
+                self.settled.insert(topic.name.to_owned());
+            } else {
+                let reason = || format!("a leader of its `{name}` has not confirmed the fence, and may take writes");
+                self.obstacle.get_or_insert_with(reason);
+            }
+        }
+        Ok(())
+    }
+
+    async fn record(&self, site: &impl Site, link: &Link) -> Result<()> {
+        let among = |names: &BTreeSet<String>| {
+            let mut topics = unfenced(&self.image, link);
+            topics.retain(|topic| names.contains(topic.name));
+            topics
+        };
+        record(site, &self.image, link, &among(&self.withheld), SourceFence::Withheld).await?;
+        record(site, &self.image, link, &among(&self.settled), SourceFence::Settled).await?;
+        if !self.settled.is_empty() {
+            tracing::warn!(link = link.spec.name, topics = self.settled.len(), "a link has fenced the old site");
+        }
+        Ok(())
+    }
 }
 
 async fn record(

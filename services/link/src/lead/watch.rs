@@ -59,11 +59,17 @@ async fn find<S: Site>(lead: &Lead<S>) -> Result<BTreeMap<String, i64>> {
     lead.note_heard();
     for (topic, ends) in topics.iter().zip(lead.control.bounds(&topics, LATEST).await?) {
         let Some(mirror) = promoted.get(topic.name.as_str()) else { continue };
+        let name = lead.link.mirror_name(&topic.name);
+        let earlier = lead.notes.borrow().stranded.get(&name).copied();
+        if let Some(offsets) = earlier.filter(|_| ends.contains(&None)) {
+            stranded.insert(name, offsets);
+            continue;
+        }
         for (index, source_end) in ends.into_iter().enumerate() {
             let end = mirror.partitions.get(index).map_or(0, |partition| partition.end.offset);
             let beyond = source_end.map_or(0, |source_end| source_end - end);
             if beyond > 0 && !has_only_aborts(&lead.control, topic, index, end..end + beyond).await {
-                *stranded.entry(lead.link.mirror_name(&topic.name)).or_default() += beyond;
+                *stranded.entry(name.clone()).or_default() += beyond;
             }
         }
     }

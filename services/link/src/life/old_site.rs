@@ -49,6 +49,11 @@ impl<'a> OldSite<'a> {
         self.role.is_some_and(|role| self.is_own_mirror(role) || self.has_own_fence(role))
     }
 
+    /// Whether the source's metadata has this link's fence.
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.role.is_some_and(|role| !self.is_own_mirror(role) && self.has_own_fence(role))
+    }
+
     /// A third cluster that the source leaves its writes to.
     pub(crate) fn third_cluster(&self) -> Option<Rival> {
         let role = self.role.filter(|_| !self.has_yielded())?;

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use thalweg_messages::link::{
-    LinkReply, LinkSpec, LinkState, Login, MetadataVersion, Plan, RemoteRequest, Role, Roles, SharedTopic, Stage,
+    LinkReply, LinkSpec, LinkState, Login, MetadataVersion, Plan, Problem, RemoteRequest, Role, Roles, SharedTopic,
+    Stage,
 };
 use thalweg_messages::loss::{Consent, LossKind, Losses};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, SourceFence, Topic, is_mirrorable};
@@ -64,9 +65,7 @@ pub(super) async fn fail_back(
     }
 
     // A fence that arrives during the request would count as another cluster's switch. The failback itself needs none.
-    if !is_dry {
-        let _ = fence_old_site(site, &link).await;
-    }
+    let unfenced = if is_dry { None } else { fence_old_site(site, &link).await.err() };
 
     let spec = LinkSpec { from, ..link.spec.clone() };
     let shared_entries = entries::load(site, link.id).await?.keys();
@@ -75,6 +74,8 @@ pub(super) async fn fail_back(
     let mut reply = remote::ask(&source, request).await.map_err(of_old_site)?;
     if let LinkReply::Plan(plan) = &mut reply {
         plan.losses.extend(live_sources);
+        let aftermath = "what it takes until the failback has reached all its leaders is set aside";
+        plan.notes.extend(unfenced.map(|error| Problem::Unfenced.line(&format!("{error}; {aftermath}"))));
     }
     if !is_dry {
         site.submit(vec![LinkChange::SetState { link: name.to_owned(), state: LinkState::Turned }.into()]).await?;

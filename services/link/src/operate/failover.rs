@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_messages::link::{Cut, LeftBehind, LinkState, MirrorCut, Stage, Switch, SwitchPlan, SwitchedTopic};
+use thalweg_messages::link::{
+    Cut, LeftBehind, LinkState, MirrorCut, Problem, Stage, Switch, SwitchPlan, SwitchedTopic,
+};
 use thalweg_messages::loss::LossKind;
 use thalweg_model::metadata::{Link, is_mirrorable};
 use thalweg_model::selection::Selection;
@@ -114,6 +116,9 @@ pub(super) async fn fail_over(
         plan.topics.push(topic);
     }
     plan.notes.extend(transactions::notes(site, view, &open).await);
+
+    let is_of_groups = |line: &&String| Problem::is_among(line, &[Problem::HeldGroups, Problem::SilentCoordinators]);
+    plan.notes.extend(view.status.problems.iter().filter(is_of_groups).cloned());
 
     let moved = switching.moved_groups(site).await;
     plan.notes.extend(moved.conflicts(cut.map(Read::of_cut).as_ref()));

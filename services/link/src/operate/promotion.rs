@@ -48,7 +48,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
         for seen in &moving {
             findings.others.extend(retention::of_mirror(site, seen, &described).await);
         }
-        findings.others.extend(groups::unreadable(&source, link, &names).await);
+        findings.others.extend(groups::unreadable(&source, view, &names).await);
         findings.others.extend(transactions::lasting(site, &source, view, &moving, &inspection).await?);
         findings.others.extend(rules::unenforced(site, &source, link).await);
         plan.notes.extend(switching.moved_groups(site).await.conflicts_with(&source, link).await);

@@ -1,4 +1,4 @@
-//! The brokers that each link's source has last named. They lead to it while the link's own addresses are down.
+//! The brokers that each link's source has named. They lead to it while the link's own addresses are down.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,6 +16,8 @@ use crate::{Site as _, SourceCluster as _};
 
 /// A node asks for the brokers if its tasks have not seen them for this long.
 const AGE_MAX: Duration = Duration::from_secs(60);
+/// A broker that is cut off names only itself, so the others stay known for this long.
+const UNNAMED_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Without links, only a change of the image matters.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -26,7 +28,8 @@ pub(super) struct KnownBrokers(Mutex<BTreeMap<Uuid, Listing>>);
 struct Listing {
     /// The link's addresses at that time. An operator who changes them ends the use of the listing.
     from: String,
-    addresses: Vec<String>,
+    /// Each with the time when the source last named it.
+    addresses: BTreeMap<String, Instant>,
     at: Instant,
 }
 
@@ -37,14 +40,20 @@ impl KnownBrokers {
 
     /// Ignores an answer that came through other addresses than the link's present ones.
     pub(super) fn note(&self, image: &ClusterImage, link: &Link, addresses: Vec<String>) {
-        if !addresses.is_empty() && has_link(image, link.id, &link.spec.from) {
-            self.lock().insert(link.id, Listing { from: link.spec.from.clone(), addresses, at: Instant::now() });
+        if addresses.is_empty() || !has_link(image, link.id, &link.spec.from) {
+            return;
         }
+        let (mut listings, now) = (self.lock(), Instant::now());
+        let earlier = listings.remove(&link.id).filter(|listing| listing.from == link.spec.from);
+        let mut known = earlier.map(|listing| listing.addresses).unwrap_or_default();
+        known.retain(|_, named_at| now - *named_at < UNNAMED_TIME_MAX);
+        known.extend(addresses.into_iter().map(|address| (address, now)));
+        listings.insert(link.id, Listing { from: link.spec.from.clone(), addresses: known, at: now });
     }
 
     pub(super) fn of(&self, link: &Link) -> Vec<String> {
         match self.lock().get(&link.id) {
-            Some(listing) if listing.from == link.spec.from => listing.addresses.clone(),
+            Some(listing) if listing.from == link.spec.from => listing.addresses.keys().cloned().collect(),
             _ => Vec::new(),
         }
     }

@@ -1,9 +1,12 @@
 //! A cluster over Kafka's protocol: a link's source, or this cluster.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use thalweg_client::metadata::{Partition, Topic};
+use thalweg_protocol::ErrorCode;
 
 use bytes::Bytes;
 use thalweg_client::driver::{Client, Peer, Sockets};
@@ -22,6 +25,7 @@ use super::keys;
 use super::local::Local;
 use crate::{Error, Result};
 
+pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Later versions name topics by id.
 const PRODUCE_VERSIONS: std::ops::RangeInclusive<i16> = 3..=12;
@@ -34,6 +38,8 @@ struct Inner {
     /// For a link's source, whose login is unsealed on first use.
     link: Option<(Local, Link)>,
     received_bytes: Arc<AtomicU64>,
+    /// The link's user may not describe [`OFFSETS_TOPIC`]. Each further attempt would be a denial in an audit log.
+    hides_coordinators: Cell<bool>,
 }
 
 /// A client that has not connected yet.
@@ -49,11 +55,21 @@ pub(super) fn client(site: &Local, from: &str, login: Login, received_bytes: Arc
 
 impl Kafka {
     pub(super) fn over(client: Client) -> Self {
-        Self(Rc::new(Inner { client: OnceCell::new_with(Some(client)), link: None, received_bytes: Arc::default() }))
+        Self(Rc::new(Inner {
+            client: OnceCell::new_with(Some(client)),
+            link: None,
+            received_bytes: Arc::default(),
+            hides_coordinators: Cell::default(),
+        }))
     }
 
     pub(super) fn of_link(site: Local, link: Link) -> Self {
-        Self(Rc::new(Inner { client: OnceCell::new(), link: Some((site, link)), received_bytes: Arc::default() }))
+        Self(Rc::new(Inner {
+            client: OnceCell::new(),
+            link: Some((site, link)),
+            received_bytes: Arc::default(),
+            hides_coordinators: Cell::default(),
+        }))
     }
 
     pub(super) async fn client(&self) -> Result<Client> {
@@ -80,6 +96,22 @@ impl Kafka {
         if let Some((site, link)) = &self.0.link {
             site.shared.brokers.note(&site.image(), link, response.brokers.iter().map(address).collect());
         }
+    }
+
+    pub(super) fn is_source(&self) -> bool {
+        self.0.link.is_some()
+    }
+
+    /// The running brokers, and the partitions of [`OFFSETS_TOPIC`] if the link's user may see them.
+    pub(super) async fn coordinators(&self, client: &mut Client) -> Result<(Vec<i32>, Vec<Partition>)> {
+        let wanted = (!self.0.hides_coordinators.get()).then_some(OFFSETS_TOPIC);
+        let response = client.metadata(Some(wanted.as_slice())).await?;
+        if response.topics.iter().any(|topic| topic.error_code == ErrorCode::TopicAuthorizationFailed.code()) {
+            self.0.hides_coordinators.set(true);
+        }
+
+        let nodes = response.brokers.iter().map(|broker| broker.node_id.0).collect();
+        Ok((nodes, response.topics.iter().flat_map(|topic| Topic::from_metadata(topic).partitions).collect()))
     }
 
     /// A client whose connection for any request leads to the right cluster.

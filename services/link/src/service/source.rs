@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use thalweg_admin::groups;
+use thalweg_admin::groups::committed::{self, Reader};
 use thalweg_client::fetch::{self, FetchLimits, FetchedTopic, Session};
 use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
@@ -20,7 +21,7 @@ use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_service::cluster::{TopicOffsets, kafka};
 
 use super::access;
-use super::kafka::Kafka;
+use super::kafka::{Kafka, OFFSETS_TOPIC};
 use super::lane::KafkaLane;
 use crate::limits::FETCH_WAIT;
 use crate::{
@@ -59,6 +60,16 @@ fn add_group(all: &mut Groups, listed: groups::Listed) {
     all.listed.push((kind, listed.group));
 }
 
+fn positions_in(kind: GroupKind, committed: committed::Offsets) -> TopicOffsets {
+    let mut offsets = TopicOffsets::new();
+    for ((topic, index), at) in committed {
+        let has_epoch = kind == GroupKind::Consumer && at.leader_epoch.is_some();
+        let position = GroupOffset { offset: at.offset, metadata: at.metadata.unwrap_or_default(), has_epoch };
+        offsets.entry(topic).or_default().insert(index, position);
+    }
+    offsets
+}
+
 fn settings_of(result: &DescribeConfigsResult) -> Result<Settings, SettingsError> {
     if let Some(name) = error_name(result.error_code) {
         let may_pass = ErrorCode::from_code(result.error_code).is_some_and(ErrorCode::is_retriable);
@@ -77,10 +88,18 @@ impl SourceCluster for Kafka {
     type Lane = KafkaLane;
 
     async fn topics(&self, names: Option<&[&str]>) -> Result<Vec<Topic>> {
-        let response = self.client().await?.metadata(names).await?;
+        let mut client = self.client().await?;
+        let response = client.metadata(names).await?;
         self.check_cluster(response.cluster_id.as_deref())?;
         self.note_brokers(&response);
-        Ok(kafka::whole_topics(&response))
+
+        let topics = kafka::whole_topics(&response);
+        let lacks_leader = topics.iter().flat_map(|topic| &topic.partitions).any(|it| it.leader.is_none());
+        if lacks_leader && self.is_source() {
+            // This broker may be cut off from the leaders.
+            client.change_broker().await;
+        }
+        Ok(topics)
     }
 
     async fn is_deleted(&self, topic: &str) -> Result<bool> {
@@ -179,10 +198,13 @@ impl SourceCluster for Kafka {
 
     async fn groups(&self) -> Result<Groups> {
         let mut client = self.checked_client().await?;
-        let nodes = client.running_nodes().await?;
+        let (nodes, coordinators) = self.coordinators(&mut client).await?;
         let answers = join_all(nodes.iter().map(async |node| groups::of_node(&mut client.clone(), *node).await)).await;
 
-        let mut all = Groups::default();
+        // The brokers' lists omit the groups of a partition that none of them leads.
+        let offline = coordinators.iter().find(|it| it.leader.is_none_or(|leader| !nodes.contains(&leader)));
+        let gap = offline.map(|partition| format!("{OFFSETS_TOPIC}-{} has no leader", partition.index));
+        let mut all = Groups { gap, ..Groups::default() };
         for answer in answers {
             match answer {
                 Ok(listed) => listed.into_iter().for_each(|listed| add_group(&mut all, listed)),
@@ -192,22 +214,16 @@ impl SourceCluster for Kafka {
         Ok(all)
     }
 
-    async fn positions(&self, kind: GroupKind, group: &str) -> Result<TopicOffsets> {
-        let committed = match groups::committed::of(&mut self.client().await?, group, kind == GroupKind::Share)
-            .await
-            .map_err(Error::from)
-        {
-            Err(error) if remote::code_of(&error) == Some(ErrorCode::GroupIdNotFound) => return Ok(TopicOffsets::new()),
-            other => other?,
-        };
+    async fn positions_of(&self, groups: &[(GroupKind, &str)]) -> Result<Vec<Result<TopicOffsets>>> {
+        let reader = |&(kind, group)| Reader { group, is_share: kind == GroupKind::Share };
+        let readers: Vec<_> = groups.iter().map(reader).collect();
+        let answers = committed::of_groups(&mut self.client().await?, &readers).await;
 
-        let mut offsets = TopicOffsets::new();
-        for ((topic, index), at) in committed {
-            let has_epoch = kind == GroupKind::Consumer && at.leader_epoch.is_some();
-            let position = GroupOffset { offset: at.offset, metadata: at.metadata.unwrap_or_default(), has_epoch };
-            offsets.entry(topic).or_default().insert(index, position);
-        }
-        Ok(offsets)
+        let positions = groups.iter().zip(answers).map(|((kind, _), answer)| match answer.map_err(Error::from) {
+            Err(error) if remote::code_of(&error) == Some(ErrorCode::GroupIdNotFound) => Ok(TopicOffsets::new()),
+            answer => answer.map(|offsets| positions_in(*kind, offsets)),
+        });
+        Ok(positions.collect())
     }
 
     async fn configured_groups(&self) -> Result<Vec<String>> {

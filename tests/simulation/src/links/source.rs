@@ -225,11 +225,12 @@ impl SourceCluster for SimSource {
         Ok(Groups { listed: consumers.chain(shares).collect(), ..Groups::default() })
     }
 
-    async fn positions(&self, kind: GroupKind, group: &str) -> Result<TopicOffsets> {
-        match kind {
-            GroupKind::Consumer => Ok(self.committed_offsets().await?.remove(group).unwrap_or_default()),
+    async fn positions_of(&self, groups: &[(GroupKind, &str)]) -> Result<Vec<Result<TopicOffsets>>> {
+        let read = async |(kind, group): &(GroupKind, &str)| match kind {
+            GroupKind::Consumer => Ok(self.committed_offsets().await?.remove(*group).unwrap_or_default()),
             GroupKind::Share => shares::offsets(&self.asker, self.site, group).await,
-        }
+        };
+        Ok(futures::future::join_all(groups.iter().map(read)).await)
     }
 
     async fn configured_groups(&self) -> Result<Vec<String>> {

@@ -281,6 +281,10 @@ async fn store_arrived<S: Site>(lead: &Lead<S>, cuts: &mut Cuts, view: &View) ->
 
     let held_groups = cuts.held_groups().join(", ");
     lead.tell(Problem::HeldGroups, (!held_groups.is_empty()).then(|| format!("{held_groups:.500}")));
+    let silent = cuts.silent_coordinators().iter().map(|index| format!("__consumer_offsets-{index}"));
+    let silent = silent.collect::<Vec<_>>().join(", ");
+    let is_missed = !silent.is_empty() && view.link.spec.follows.offsets;
+    lead.tell(Problem::SilentCoordinators, is_missed.then(|| format!("{silent:.500}")));
 
     let mut notes = lead.notes.borrow_mut();
     notes.lacking = lacking.map(|seen| seen.status.name.clone()).collect();

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_model::metadata::{ClusterLevel, Link};
 use thalweg_model::selection::Selection;
+use thalweg_service::cluster::TopicOffsets;
 use thalweg_service::cut::Covers;
 
 use self::book::{Book, remember_all, take_topics};
@@ -35,8 +36,8 @@ pub(crate) use self::moved::{Moved, hand_back};
 use self::shared::SharedEnds;
 use super::{Lead, Pace};
 use crate::limits::{
-    GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL, OFFSETS_INTERVAL, RENEWAL_INTERVAL_MAX, RENEWALS_PER_RETENTION,
-    WATCH_INTERVAL,
+    GROUPS_IN_FLIGHT_MAX, GROUPS_PER_READ_MAX, OFFSETS_CHECK_INTERVAL, OFFSETS_INTERVAL, RENEWAL_INTERVAL_MAX,
+    RENEWALS_PER_RETENTION, WATCH_INTERVAL,
 };
 use crate::status::View;
 use crate::{Error, GroupKind, Record, Result, Site, SourceCluster, remote};
@@ -82,6 +83,15 @@ struct Books {
 }
 
 impl Read {
+    fn add(&mut self, kind: GroupKind, group: &str, answer: Result<TopicOffsets>) {
+        match (answer, kind) {
+            (Ok(offsets), GroupKind::Consumer) => drop(self.consumers.insert(group.to_owned(), offsets)),
+            (Ok(offsets), GroupKind::Share) => drop(self.shares.insert(group.to_owned(), offsets)),
+            (Err(error), _) if remote::is_forbidden(&error) => self.forbidden.push(group.to_owned()),
+            (Err(error), _) => drop(self.failure.get_or_insert_with(|| format!("group `{group:.100}`: {error}"))),
+        }
+    }
+
     /// The topics in which some group has a position.
     fn topic_names(&self) -> Vec<&str> {
         let groups = self.consumers.values().chain(self.shares.values());
@@ -110,15 +120,14 @@ pub(crate) async fn read(source: &impl SourceCluster, link: &Link, kinds: &[Grou
     let groups = source.groups().await?;
     let mut read = Read { failure: groups.gap, ..Read::default() };
 
-    let wanted = groups.listed.into_iter().filter(|(kind, group)| kinds.contains(kind) && selection.has(group));
-    let fetch = async |(kind, group): (GroupKind, String)| (source.positions(kind, &group).await, kind, group);
-    let mut answers = stream::iter(wanted).map(fetch).buffer_unordered(GROUPS_IN_FLIGHT_MAX);
-    while let Some((answer, kind, group)) = answers.next().await {
-        match (answer, kind) {
-            (Ok(offsets), GroupKind::Consumer) => drop(read.consumers.insert(group, offsets)),
-            (Ok(offsets), GroupKind::Share) => drop(read.shares.insert(group, offsets)),
-            (Err(error), _) if remote::is_forbidden(&error) => read.forbidden.push(group),
-            (Err(error), _) => drop(read.failure.get_or_insert_with(|| format!("group `{group:.100}`: {error}"))),
+    let listed = groups.listed.iter().map(|(kind, group)| (*kind, group.as_str()));
+    let wanted: Vec<_> = listed.filter(|(kind, group)| kinds.contains(kind) && selection.has(group)).collect();
+    let fetch = async |some| (some, source.positions_of(some).await);
+    let mut lists = stream::iter(wanted.chunks(GROUPS_PER_READ_MAX)).map(fetch).buffer_unordered(GROUPS_IN_FLIGHT_MAX);
+    while let Some((some, answers)) = lists.next().await {
+        match answers {
+            Ok(answers) => some.iter().zip(answers).for_each(|(&(kind, group), answer)| read.add(kind, group, answer)),
+            Err(error) => drop(read.failure.get_or_insert_with(|| error.to_string())),
         }
     }
     Ok(read)

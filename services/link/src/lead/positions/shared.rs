@@ -23,7 +23,8 @@ pub(super) struct SharedEnds(BTreeMap<(Uuid, usize), Comparison>);
 #[derive(Clone, Copy)]
 struct Comparison {
     source_epoch: Option<i32>,
-    end: KafkaOffset,
+    /// `None` if the source has deleted the records that would tell.
+    end: Option<KafkaOffset>,
 }
 
 /// A partition of a promoted topic.
@@ -46,7 +47,7 @@ impl SharedEnds {
     ) -> Result<()> {
         let mut due = promoted(view, topics);
         self.0.retain(|(topic, _), _| view.image.topic_by_id(*topic).is_some_and(|it| it.active_mirror().is_none()));
-        due.retain(|partition| self.end_of(partition).is_none());
+        due.retain(|partition| self.comparison_of(partition).is_none());
         if due.is_empty() {
             return Ok(());
         }
@@ -63,6 +64,7 @@ impl SharedEnds {
             let (_, index) = partition.key;
             let (own, other) = ours.log(partition.name, index).zip(theirs.log(partition.source_name, index))?;
             let end = fork::find(&own, &other, Some(partition.copied_end)).await.ok()?;
+            let end = (end > other.extent.start || end == KafkaOffset::ZERO).then_some(end);
             Some((partition.key, Comparison { source_epoch: Some(other.extent.epoch.0), end }))
         };
         let found: Vec<_> = stream::iter(&due).map(compare).buffer_unordered(COMPARISONS_IN_FLIGHT_MAX).collect().await;
@@ -74,13 +76,13 @@ impl SharedEnds {
     pub(super) fn limit(&self, targets: &mut Targets, view: &View, topics: &[metadata::Topic]) {
         for partition in promoted(view, topics) {
             let (_, index) = partition.key;
-            targets.lower_end(partition.name, index, self.end_of(&partition).map(|end| end.0));
+            let end = self.comparison_of(&partition).and_then(|known| known.end);
+            targets.lower_end(partition.name, index, end.map(|end| end.0));
         }
     }
 
-    fn end_of(&self, partition: &Promoted<'_>) -> Option<KafkaOffset> {
-        let known = self.0.get(&partition.key)?;
-        (known.source_epoch == partition.source_epoch).then_some(known.end)
+    fn comparison_of(&self, partition: &Promoted<'_>) -> Option<&Comparison> {
+        self.0.get(&partition.key).filter(|known| known.source_epoch == partition.source_epoch)
     }
 }
 
@@ -93,6 +95,7 @@ fn promoted<'a>(view: &'a View, topics: &'a [metadata::Topic]) -> Vec<Promoted<'
         let source_name = view.link.source_name(&topic.name);
         let Some((mirror, found)) = topic.mirror.as_ref().zip(by_name.get(source_name)) else { continue };
         let partitions = mirror.partitions.iter().zip(&found.partitions).enumerate();
+        let partitions = partitions.filter(|(_, (_, it))| it.leader_epoch.is_some() || it.leader.is_none());
         all.extend(partitions.map(|(index, (copied, partition))| Promoted {
             key: (topic.id, index),
             name: &topic.name,
@@ -101,6 +104,5 @@ fn promoted<'a>(view: &'a View, topics: &'a [metadata::Topic]) -> Vec<Promoted<'
             copied_end: KafkaOffset(copied.end.offset),
         }));
     }
-    all.retain(|partition| partition.source_epoch.is_some());
     all
 }

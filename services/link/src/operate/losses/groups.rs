@@ -2,15 +2,16 @@
 
 use thalweg_messages::link::Problem;
 use thalweg_messages::loss::{Loss, LossKind};
-use thalweg_model::metadata::Link;
 
 use crate::lead::positions;
+use crate::status::View;
 use crate::{GroupKind, Resource, SourceCluster};
 
 /// The source's groups whose offsets or settings a promotion of these topics cannot copy.
 ///
 /// Kafka also lists other teams' groups to a user who may not describe them. Those are no loss, and the result names them.
-pub(in crate::operate) async fn unreadable(source: &impl SourceCluster, link: &Link, topics: &[&str]) -> Vec<Loss> {
+pub(in crate::operate) async fn unreadable(source: &impl SourceCluster, view: &View, topics: &[&str]) -> Vec<Loss> {
+    let link = &view.link;
     if !link.spec.follows.offsets {
         return Vec::new();
     }
@@ -23,7 +24,9 @@ pub(in crate::operate) async fn unreadable(source: &impl SourceCluster, link: &L
         Err(error) => return vec![unread(error.to_string())],
     };
 
-    let mut losses = Vec::from_iter(read.failure.map(unread));
+    // The cuts show a silent coordinator also to a user who may not describe its topic.
+    let silent = view.status.problems.iter().find(|line| Problem::is_among(line, &[Problem::SilentCoordinators]));
+    let mut losses = Vec::from_iter(read.failure.or_else(|| silent.cloned()).map(unread));
     let mut readers = Vec::new();
     for (group, offsets) in &read.shares {
         // A group without positions may be about to read any topic.

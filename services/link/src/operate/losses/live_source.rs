@@ -19,6 +19,8 @@ use crate::status::View;
 use crate::{Result, Site, SourceCluster, remote};
 
 const WAYS_OUT: &str = "`thalweg link promote` loses no record, and --rehearsal leaves the source alone";
+const LEADERLESS: &str = "a broker of the source answers and names no leader for it, but may only be cut off from brokers \
+                          that serve it; check that the source takes no writes";
 
 /// A topic that leaves its source. This cluster may have deleted it.
 #[derive(Clone, Copy)]
@@ -89,16 +91,18 @@ async fn look(
         let source_name = link.source_name(name);
         let role = roles.as_ref().and_then(|roles| roles.get(source_name));
         let old_site = OldSite::new(link, &own_cluster, source_id, role);
-        let is_served = match topics.iter().find(|topic| topic.name == source_name) {
-            Some(topic) => !is_other_topic(topic.id, source_id) && has_leader(topic),
+        let found = topics.iter().find(|topic| topic.name == source_name);
+        let may_serve = match found {
+            Some(topic) => !is_other_topic(topic.id, source_id),
             // It may only be hidden from the link's user.
             None => !source.is_deleted(source_name).await.unwrap_or(false),
         };
 
         let detail = match old_site.third_cluster() {
             Some(rival) => format!("two clusters could take writes, because at the source {rival}"),
-            None if is_served && !old_site.has_yielded() => format!("the source still serves it; {WAYS_OUT}"),
-            None => continue,
+            None if !may_serve || old_site.has_yielded() => continue,
+            None if found.is_some_and(|topic| !has_leader(topic)) => LEADERLESS.to_owned(),
+            None => format!("the source still serves it; {WAYS_OUT}"),
         };
         losses.push(of_topic(LossKind::LiveSource, name, detail));
     }

@@ -58,6 +58,8 @@ pub(crate) struct Cuts {
     holds: BTreeMap<String, Hold>,
     /// Those whose offsets have moved on at the source.
     held_groups: Vec<String>,
+    /// Their groups are unknown, unless an earlier cut has them.
+    silent_coordinators: BTreeSet<i32>,
     is_any_held: bool,
     hidden: BTreeSet<String>,
 }
@@ -96,6 +98,10 @@ impl Cuts {
 
     pub(super) fn held_groups(&self) -> &[String] {
         &self.held_groups
+    }
+
+    pub(super) const fn silent_coordinators(&self) -> &BTreeSet<i32> {
+        &self.silent_coordinators
     }
 
     /// The topics that the offers have, and that discovery does not find.
@@ -330,6 +336,7 @@ impl Cuts {
 
     fn note_holds(&mut self, view: &View, pending: &Pending, judged: &Judged, held: &Held) {
         self.is_any_held = !held.is_empty();
+        self.silent_coordinators.clone_from(&pending.offer.silent_coordinators);
 
         let is_behind = |(group, offsets): &(&String, _)| {
             pending.is_among(group, held) && self.cut.as_ref().and_then(|cut| cut.groups.get(*group)) != Some(*offsets)
