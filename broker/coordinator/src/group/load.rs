@@ -111,6 +111,7 @@ impl GroupShard {
         for group in self.groups.values_mut() {
             group.weigh(0, &self.cx.memory);
         }
+        self.find_orphans();
         self.watch_consumers();
         for id in self.cx.fenced.clone() {
             self.schedule_end_of_fence(&id);

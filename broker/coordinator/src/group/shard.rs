@@ -16,6 +16,7 @@ use super::context::{Context, GroupConfig};
 use super::effect::Effect;
 use super::forks::Following;
 use super::limits::STRING_LENGTH_MAX;
+use super::offsets::orphans::Orphans;
 use super::offsets::pending::{GroupsOfTransactions, LogOrder};
 use super::timers::{GroupTimer, TimerKey};
 use crate::{MonotonicMs, Now, Phase};
@@ -29,6 +30,7 @@ pub struct GroupShard {
     /// Groups for which open transactions have committed offsets.
     pub(crate) transactions: GroupsOfTransactions,
     pub(crate) following: Following,
+    pub(crate) orphans: Orphans,
     /// The log position of the last durable change.
     order: LogOrder,
     /// The time of the next check for expired offsets.
@@ -53,6 +55,7 @@ impl GroupShard {
             cx: Context::new(config, seed),
             transactions: GroupsOfTransactions::default(),
             following: Following::default(),
+            orphans: Orphans::default(),
             order: LogOrder::default(),
             expiry_at: None,
             expiry_left: None,

@@ -13,8 +13,10 @@ use super::ErrorCode;
 use super::classic::Group;
 use super::classic::join::Joining;
 use super::classic::member::{Member, Protocol};
+use super::consumer::ConsumerGroup;
 use super::offsets::Offsets;
 use super::shard::GroupShard;
+use super::streams::StreamsGroup;
 
 /// One group may use a quarter of the state memory budget.
 const GROUP_SHARE: usize = 4;
@@ -70,6 +72,8 @@ pub(crate) struct Weight {
     /// Events since the last recount. One that removes several members counts for each.
     changes: usize,
     added_bytes: usize,
+    /// The largest assignment since the group had no member. A rebalance can therefore never lack memory.
+    assigned_bytes: usize,
 }
 
 impl Weight {
@@ -92,12 +96,18 @@ impl Group {
         self.weight.added_bytes += added_bytes;
 
         // No further event may come for an empty group.
-        let is_emptied = departed > 0 && self.members.is_empty();
+        let is_empty = self.members.is_empty()
+            && self.modern.current().is_none_or(ConsumerGroup::is_empty)
+            && self.streams.current().is_none_or(StreamsGroup::is_empty);
+        let is_emptied = is_empty && (departed > 0 || self.weight.assigned_bytes > 0);
         if self.weight.is_due() || is_emptied {
-            let members = self.members_size();
+            let assigned = self.modern.assigned_size() + self.streams.assigned_size();
+            let reserved_bytes = if is_empty { 0 } else { self.weight.assigned_bytes };
+            self.weight.assigned_bytes = assigned.bytes.max(reserved_bytes);
+            let members = self.members_size() + Size { bytes: 0, ..assigned };
             (self.weight.members, self.weight.changes, self.weight.added_bytes) = (members, 0, 0);
         }
-        let members_bytes = self.weight.members.bytes + self.weight.added_bytes;
+        let members_bytes = self.weight.members.bytes + self.weight.added_bytes + self.weight.assigned_bytes;
         // Each offset's tombstone repeats the id, and a deletion or an expiry builds all of them at once.
         let ids_bytes = self.id.len() * (1 + self.offsets.count() + self.pending.count());
         let bytes = GROUP_BYTES + ids_bytes + members_bytes + self.offsets.size_bytes() + self.pending.size_bytes();
@@ -154,6 +164,22 @@ impl GroupShard {
     pub(crate) fn check_memory(&self, id: &str, more_bytes: usize) -> Result<(), ErrorCode> {
         let held_bytes = self.group(id).map_or(GROUP_BYTES + id.len(), |group| group.weight.held.bytes());
         self.cx.check_memory(held_bytes, more_bytes, ErrorCode::GroupMaxSizeReached)
+    }
+
+    /// Like [`Self::check_memory`], for a draft. `assigned` is the size of its assignment, if it has a new one.
+    pub(crate) fn reserve_memory(
+        &mut self,
+        id: &str,
+        more_bytes: usize,
+        assigned: Option<Size>,
+    ) -> Result<(), ErrorCode> {
+        let reserved_bytes = self.group(id).map_or(0, |group| group.weight.assigned_bytes);
+        let grown_bytes = assigned.map_or(0, |assigned| assigned.bytes.saturating_sub(reserved_bytes));
+        self.check_memory(id, more_bytes + grown_bytes)?;
+        if let (Some(group), _) = self.group_and_context(id) {
+            group.weight.assigned_bytes += grown_bytes;
+        }
+        Ok(())
     }
 
     /// Like [`Self::check_memory`], for a classic JoinGroup. A known member that does not grow can always rejoin.

@@ -14,9 +14,10 @@ pub(super) struct States {
     size_bytes: usize,
 }
 
-/// The memory of a share-partition without state batches. Assumes that maps are half full.
+/// The memory of a share-partition without state batches. Assumes that maps are half full. Each of the two tables of
+/// states also pays for half of the key's copy in the table of snapshots.
 pub(super) fn size_of_key(key: &StateKey) -> usize {
-    2 * size_of::<(StateKey, State)>() + key.group.len()
+    2 * size_of::<(StateKey, State)>() + size_of::<StateKey>() + key.group.len() * 3 / 2
 }
 
 fn size_of_state(key: &StateKey, state: &State) -> usize {

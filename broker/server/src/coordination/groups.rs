@@ -2,7 +2,9 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
+use thalweg_cluster::controller::propose;
 use thalweg_coordinator::group::{
     Assignor, ConsumerConfig, Errand, GroupConfig, GroupShard, MigrationPolicy, OFFSETS_TOPIC, ShareConfig,
     StreamsConfig,
@@ -11,13 +13,17 @@ use thalweg_model::config::broker::GroupConsumerConfig;
 use thalweg_model::config::group::share::ShareSettings;
 use thalweg_model::config::group::streams::StreamsSettings;
 use thalweg_model::limits::BATCH_MAX_BYTES;
-use thalweg_model::metadata::{ClusterImage, Topic};
+use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_protocol::StrBytes;
+use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::sleep;
 use thalweg_replica::shards::{Coordinators, Hosted, drive};
 
 use super::shards::Kind;
 use crate::cores::Core;
+
+const ORPHANS_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Kind for GroupShard {
     fn of(core: &Core) -> &Coordinators<Self> {
@@ -29,6 +35,12 @@ impl Kind for GroupShard {
         let mut shard = Self::new(core.group_config(group), seed).with_memory(Arc::clone(&core.shared.state_memory));
         shard.set_image(core.image());
         shard
+    }
+
+    fn note_loaded(core: &Core, hosted: &Rc<Hosted<Self>>) {
+        if hosted.shard.borrow().has_orphans() {
+            thalweg_reactor::spawn(core.clone().watch_orphans(Rc::clone(hosted))).detach();
+        }
     }
 
     fn run(core: &Core, hosted: &Rc<Hosted<Self>>, errand: Errand) {
@@ -68,6 +80,27 @@ impl Core {
     pub(crate) fn forget_offsets(&self, topic: &Topic) {
         let (name, id) = (StrBytes::from_string(topic.name.to_string()), topic.id);
         self.notify_shards(OFFSETS_TOPIC, move |shard: &mut GroupShard, now| shard.topic_deleted(&name, id, now));
+    }
+
+    /// Deletes the shard's orphaned offsets when new topics take their names, until it has none or is unloaded.
+    async fn watch_orphans(self, hosted: Rc<Hosted<GroupShard>>) {
+        let mut is_current = false;
+        while hosted.shard.borrow().has_orphans() {
+            let is_due = hosted.shard.borrow().has_any_displaced_offsets();
+            is_current = is_current || is_due && self.make_image_current().await.is_ok();
+            if is_due && is_current {
+                hosted.shard.borrow_mut().set_image(self.image());
+                let effects = hosted.shard.borrow_mut().delete_displaced_offsets(self.now());
+                self.act_on(&hosted, effects);
+            }
+            sleep(ORPHANS_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// For stored state that names a topic which the image lacks. That topic is deleted only if it is still missing.
+    pub(crate) async fn make_image_current(&self) -> Result<(), ErrorCode> {
+        let outcome = propose::change(self, Command::nothing()).await;
+        outcome.map(drop).map_err(|_| ErrorCode::CoordinatorNotAvailable)
     }
 
     fn group_config(&self, group: GroupId) -> GroupConfig {

@@ -28,6 +28,9 @@ pub trait Kind: Shard {
     /// Creates an empty shard for a partition that this core leads.
     fn open(core: &Core, group: GroupId) -> Self;
 
+    /// Starts the work that a newly loaded shard needs.
+    fn note_loaded(_core: &Core, _hosted: &Rc<Hosted<Self>>) {}
+
     /// Executes an effect other than a reply or an append.
     fn run(core: &Core, hosted: &Rc<Hosted<Self>>, errand: Self::Errand);
 }
@@ -117,6 +120,7 @@ impl Core {
 
     async fn load_shard<S: Kind>(self, hosted: Rc<Hosted<S>>, queue: mpsc::UnboundedReceiver<PendingAppend>) {
         if drive::load(&self, &hosted).await {
+            S::note_loaded(&self, &hosted);
             drive::report_appends(&self, &hosted, queue).await;
         } else {
             // The first request after this pause loads the shard again.
@@ -140,7 +144,7 @@ impl Core {
         for group in partitions.filter(|info| self.hosts(info)).map(|info| info.group) {
             let (core, handle) = (self.clone(), handle.clone());
             thalweg_reactor::spawn(async move {
-                // If another node leads the partition, that node handles the event.
+                // Another leader handles the event. Without any, the next one finds a deleted topic's offsets as orphans.
                 let Ok(hosted) = core.loaded_shard::<S>(group).await else { return };
                 let effects = handle(&mut hosted.shard.borrow_mut(), core.now());
                 core.act_on(&hosted, effects);

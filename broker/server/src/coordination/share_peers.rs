@@ -1,6 +1,7 @@
 //! Share group requests between nodes. The partition's leader, the share state coordinator and the group coordinator
 //! can be on three different nodes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use thalweg_cluster::leadership::leaders;
@@ -10,6 +11,7 @@ use thalweg_cluster::question::{Question, Reply};
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_reactor::{join_all, sleep};
@@ -116,10 +118,24 @@ impl Core {
         Ok(result)
     }
 
-    async fn reach_leaders(&self, partitions: &[TopicIndex]) -> Result<(), ErrorCode> {
-        let proven = share_queries::ends(self, partitions.to_vec()).await;
+    /// An image that has each of these partitions of stored state, unless it is deleted.
+    pub(crate) async fn image_with(
+        &self,
+        mut partitions: impl Iterator<Item = TopicIndex>,
+    ) -> Result<Arc<ClusterImage>, ErrorCode> {
         let image = self.image();
-        let is_deleted = |partition: &TopicIndex| share_queries::locate(&image, *partition).is_err();
+        if partitions.any(|partition| share_queries::locate(&image, partition).is_err()) {
+            self.make_image_current().await?;
+        }
+        Ok(self.image())
+    }
+
+    async fn reach_leaders(&self, partitions: &[TopicIndex]) -> Result<(), ErrorCode> {
+        let image = self.image_with(partitions.iter().copied()).await?;
+        let proven = share_queries::ends(self, partitions.to_vec()).await;
+        let later = self.image();
+        let is_deleted =
+            |partition: &TopicIndex| [&image, &later].iter().any(|it| share_queries::locate(it, *partition).is_err());
         let are_reached = partitions.iter().all(|partition| proven.contains_key(partition) || is_deleted(partition));
         are_reached.then_some(()).ok_or(ErrorCode::CoordinatorNotAvailable)
     }

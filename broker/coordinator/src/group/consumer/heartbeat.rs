@@ -84,7 +84,8 @@ impl GroupShard {
             return Err(ErrorCode::UnknownServerError.into());
         };
         let grown_bytes = opened.draft.group.size_with(&member.id).saturating_sub(known_bytes);
-        self.check_memory(&request.group_id, grown_bytes).map_err(Refusal::no_memory)?;
+        self.reserve_memory(&request.group_id, grown_bytes, opened.draft.new_assigned_size())
+            .map_err(Refusal::no_memory)?;
         let response =
             response(request, &member, &after).with_heartbeat_interval_ms(terms.config.heartbeat_interval_ms);
         let session_timeout_ms = terms.config.session_timeout_ms;

@@ -4,9 +4,11 @@
 
 use thalweg_protocol::StrBytes;
 
+use super::draft::Draft;
 use super::group::ConsumerGroup;
 use super::member::{Member, MemberMetadata, Partitions};
 use super::modern::Modern;
+use super::record::ConsumerRecord;
 use crate::group::weight::{Size, size_of_assigned, size_of_protocols};
 
 /// A member with empty names, in both tables, with its target and its timers.
@@ -14,7 +16,11 @@ const MEMBER_BYTES: usize = 2 * (size_of::<Member>() + 256) + size_of::<MemberMe
 
 /// An assigned topic and an assigned partition. Each covers the target, the member and the owner table.
 const ASSIGNED_TOPIC_BYTES: usize = 512;
-const ASSIGNED_PARTITION_BYTES: usize = 256;
+const ASSIGNED_PARTITION_BYTES: usize = 512;
+
+/// A topic and a partition in which a share group has state, in both tables.
+const KEPT_TOPIC_BYTES: usize = 512;
+const KEPT_PARTITION_BYTES: usize = 24;
 
 /// The count of a topic that regular expressions match, in both tables.
 const MATCHED_TOPIC_BYTES: usize = 128;
@@ -39,15 +45,39 @@ impl Modern {
     pub(crate) fn size(&self) -> Size {
         self.current().or_else(|| self.durable()).map_or_else(Size::default, ConsumerGroup::size)
     }
+
+    pub(crate) fn assigned_size(&self) -> Size {
+        self.current().or_else(|| self.durable()).map_or_else(Size::default, ConsumerGroup::assigned_size)
+    }
+}
+
+impl Draft {
+    /// `None` unless the draft writes an assignment.
+    pub(crate) fn new_assigned_size(&self) -> Option<Size> {
+        let assigns = |record: &ConsumerRecord| {
+            matches!(record, ConsumerRecord::Target(_, Some(_)) | ConsumerRecord::Kept(Some(_)))
+        };
+        self.records.iter().any(assigns).then(|| self.group.assigned_size())
+    }
 }
 
 impl ConsumerGroup {
     fn size(&self) -> Size {
         let members = self.members.values().map(|member| Size { bytes: size_of_member(member), parts: 1 });
-        let targets = self.target.values().map(|target| size_of_partitions(target));
         let resolved = self.resolved.keys().map(|regex| self.size_of_resolved(regex));
         let matched = Size { bytes: self.matched.len() * MATCHED_TOPIC_BYTES, parts: 0 };
-        members.chain(targets).chain(resolved).chain([matched]).sum()
+        members.chain(resolved).chain([matched]).sum()
+    }
+
+    /// The part that grows with the topics' partitions.
+    fn assigned_size(&self) -> Size {
+        let targets = self.target.values().map(|target| size_of_partitions(target));
+        let kept = self.kept.iter().flat_map(|kept| kept.initializing.values().chain(kept.initialized.values()));
+        let kept = kept.map(|topic| Size {
+            bytes: KEPT_TOPIC_BYTES + topic.name.len() + KEPT_PARTITION_BYTES * topic.partitions.len(),
+            parts: 1,
+        });
+        targets.chain(kept).sum()
     }
 
     /// The size of a regular expression and its matching topics.

@@ -110,9 +110,12 @@ impl GroupShard {
         self.cx.reply(fetch.token, response);
     }
 
-    /// Validates the member id and epoch for consumer and streams groups.
+    /// Also validates the member id and epoch for consumer and streams groups.
     fn check_fetch(&self, request: &OffsetFetchRequestGroup) -> Result<(), ErrorCode> {
         let Some(group) = self.group(&request.group_id) else { return Ok(()) };
+        if self.has_displaced_offsets(group) {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
         let (member, epoch) = (request.member_id.as_deref(), request.member_epoch);
         if let Some(streams) = group.streams.durable() {
             return streams.check_fetch(member, epoch);

@@ -4,6 +4,7 @@ pub(super) mod commit;
 pub(super) mod delete;
 pub(super) mod expiry;
 pub(super) mod fetch;
+pub(super) mod orphans;
 pub(super) mod pending;
 pub(super) mod reset;
 pub(super) mod txn_commit;

@@ -70,7 +70,7 @@ impl GroupShard {
             return Err(ErrorCode::UnknownServerError.into());
         };
         let grown_bytes = draft.group.size_with(&id).saturating_sub(known_bytes);
-        self.check_memory(&request.group_id, grown_bytes).map_err(Refusal::no_memory)?;
+        self.reserve_memory(&request.group_id, grown_bytes, draft.new_assigned_size()).map_err(Refusal::no_memory)?;
         // A member that sends its previous epoch has missed a response, and possibly an assignment.
         let changed =
             joins || request.member_epoch != member.current.epoch || member.current.assigned != after.current.assigned;

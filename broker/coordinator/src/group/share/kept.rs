@@ -5,7 +5,7 @@
 //! that is created later holds no record from before the subscription, and starts at offset 0 (KAFKA-20742). Such an
 //! *added* partition is never marked as initializing, which identifies it after a failure or a change of coordinator.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::rc::Rc;
 
 use uuid::Uuid;
@@ -126,6 +126,22 @@ impl GroupShard {
         })
     }
 
+    /// Precedes an operator's offsets in these topics. A missing group is created.
+    pub fn share_introduced(
+        &mut self,
+        group: &str,
+        topics: &BTreeSet<Uuid>,
+        caller: &Caller<replies::ShareKept>,
+        now: Now,
+    ) -> Vec<Effect> {
+        let cluster = self.cx.cluster.clone();
+        self.change_kept(group, true, caller, now, |kept| {
+            for (id, name) in topics.iter().filter_map(|id| Some((*id, cluster.name_of(*id)?))) {
+                introduce(kept, id, name, &cluster);
+            }
+        })
+    }
+
     /// Like [`Self::share_begun`] with `create`, for topics that may not exist yet.
     pub(crate) fn note_share_reset(&mut self, group: &str, topics: &[&TopicReset]) -> Result<(), Refusal> {
         if topics.iter().all(|topic| topic.offsets.is_empty()) {
@@ -139,6 +155,7 @@ impl GroupShard {
                 }
             }
         })?;
+        let opened = self.reserve_for_kept(group, opened)?;
         self.commit_records(group, opened, None);
         Ok(())
     }
@@ -163,11 +180,19 @@ impl GroupShard {
         change: impl FnOnce(&mut KeptTopics),
     ) -> Vec<Effect> {
         self.begin(now);
-        match self.check_serving().map_err(Refusal::from).and_then(|()| self.kept_changed(group, create, change)) {
+        let opened =
+            self.check_serving().map_err(Refusal::from).and_then(|()| self.kept_changed(group, create, change));
+        match opened.and_then(|opened| self.reserve_for_kept(group, opened)) {
             Ok(opened) => self.commit_draft(group, opened, caller.token.with(ErrorCode::None.code())),
             Err(refusal) => self.cx.reply(caller.token, refusal.code.code()),
         }
+        self.take_stock(group);
         self.finish()
+    }
+
+    fn reserve_for_kept(&mut self, group: &str, opened: Opened) -> Result<Opened, Refusal> {
+        self.reserve_memory(group, 0, opened.draft.new_assigned_size()).map_err(Refusal::no_memory)?;
+        Ok(opened)
     }
 
     fn kept_changed(&self, group: &str, create: bool, change: impl FnOnce(&mut KeptTopics)) -> Result<Opened, Refusal> {

@@ -77,7 +77,7 @@ impl GroupShard {
             return Err(ErrorCode::UnknownServerError.into());
         };
         let grown_bytes = draft.group.size_with(&member.id).saturating_sub(known_bytes);
-        self.check_memory(id, grown_bytes).map_err(Refusal::no_memory)?;
+        self.reserve_memory(id, grown_bytes, draft.new_assigned_size()).map_err(Refusal::no_memory)?;
         let heard = Heard { request, version: caller.version, owned: owned.as_ref() };
         let response = answer::heartbeat(&mut draft.group, &heard, (&member, &after), told, &terms);
         self.commit_streams(id, opened, Some(caller.token.with(Box::new(response))));

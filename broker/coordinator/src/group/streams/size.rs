@@ -3,9 +3,11 @@
 
 use bytes::Bytes;
 
+use super::draft::Draft;
 use super::group::StreamsGroup;
 use super::member::{Member, MemberMetadata};
 use super::progress::Progress;
+use super::record::StreamsRecord;
 use super::tasks::{TaskSet, Tasks};
 use super::topology::{InternalTopic, Subtopology, Topology};
 use super::versions::Versions;
@@ -25,15 +27,30 @@ impl Versions {
     pub(crate) fn size(&self) -> Size {
         self.current().or_else(|| self.durable()).map_or_else(Size::default, StreamsGroup::size)
     }
+
+    pub(crate) fn assigned_size(&self) -> Size {
+        self.current().or_else(|| self.durable()).map_or_else(Size::default, StreamsGroup::assigned_size)
+    }
+}
+
+impl Draft {
+    /// `None` unless the draft writes an assignment.
+    pub(crate) fn new_assigned_size(&self) -> Option<Size> {
+        let assigns = self.records.iter().any(|record| matches!(record, StreamsRecord::Target(_, Some(_))));
+        assigns.then(|| self.group.assigned_size())
+    }
 }
 
 impl StreamsGroup {
     fn size(&self) -> Size {
         let members = self.members.values().map(|member| Size { bytes: size_of_member(member), parts: 1 });
         let progress = self.soft.progress.values().map(|progress| size_of_progress(progress));
-        let targets = self.target.values().map(|target| size_of_tasks(target));
         let topology = self.topology.as_ref().map_or_else(Size::default, |topology| size_of_topology(topology));
-        members.chain(progress).chain(targets).sum::<Size>() + topology
+        members.chain(progress).sum::<Size>() + topology
+    }
+
+    fn assigned_size(&self) -> Size {
+        self.target.values().map(|target| size_of_tasks(target)).sum()
     }
 
     /// The bytes that one member's requests can add: its metadata, its task offsets and the topology.

@@ -132,3 +132,26 @@ fn each_offset_counts_the_id_of_its_group() {
     let id = "g".repeat(20_000);
     assert_eq!(limited.until("INVALID_COMMIT_OFFSET_SIZE", &format!("commit group={id} offsets=#:1")), 8);
 }
+
+#[test]
+fn an_assignment_counts_although_its_subscription_has_not_grown() {
+    for beat in ["beat", "share-beat"] {
+        let mut limited = Limited::new();
+        limited.tell("topics t=200");
+        for group in 0..20 {
+            limited.tell(&format!("{beat} group=g{group} member=A topics=u"));
+        }
+        let assigned = limited.until("GROUP_MAX_SIZE_REACHED", &format!("{beat} group=g# member=A epoch=0 topics=t"));
+        assert!((3..7).contains(&assigned), "{beat}: {assigned}");
+        assert!(limited.used_bytes() < MEMORY_BYTES, "{beat}: {}", limited.used_bytes());
+    }
+}
+
+#[test]
+fn a_share_groups_partitions_count_after_its_members_have_left() {
+    let mut limited = Limited::new();
+    limited.tell("topics t=300");
+    limited.tell("share-beat member=A topics=t");
+    limited.tell("share-beat member=A epoch=-1");
+    assert!((7_000..15_000).contains(&limited.used_bytes()), "{}", limited.used_bytes());
+}

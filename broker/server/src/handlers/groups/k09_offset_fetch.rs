@@ -97,6 +97,11 @@ impl Fetching<'_> {
             let mut answer = self.ask(self.group.clone(), after).await?;
             after = OffsetCursor::after(&answer);
 
+            // A topic that only this node lacks would be omitted for want of its id.
+            let is_unknown = |topic: &OffsetFetchResponseTopics| context.core.image().topic(&topic.name).is_none();
+            if context.version >= TOPIC_IDS_VERSION && answer.topics.iter().any(is_unknown) {
+                Box::pin(context.core.make_image_current()).await?;
+            }
             answer.topics.retain(|topic| context.is_allowed(Operation::Describe, ResourceType::Topic, &topic.name));
             // The request's price covers only the partitions that it names.
             let size_bytes = |topic: &OffsetFetchResponseTopics| {

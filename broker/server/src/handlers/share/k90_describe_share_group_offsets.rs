@@ -111,6 +111,7 @@ async fn read(context: &Context, group: &StrBytes, reached: Result<(), ErrorCode
     reached?;
     let states = context.core.share_states(group).await?;
     context.allowance().pay(size_of_val(states.as_slice()))?;
+    context.core.image_with(states.iter().map(|(name, ..)| (name.topic, name.partition))).await?;
     let ends =
         share_queries::ends(&context.core, states.iter().map(|(name, ..)| (name.topic, name.partition)).collect())
             .await;

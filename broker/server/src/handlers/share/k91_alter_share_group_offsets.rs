@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use thalweg_coordinator::share::{Ask, StateKey};
 use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
-use thalweg_model::security::acl::Operation;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
 };
-use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
+use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, TopicName};
 use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
 use thalweg_reactor::{join_at_most, join_bounded};
 use uuid::Uuid;
@@ -20,13 +20,13 @@ use uuid::Uuid;
 use crate::coordination::share_queries;
 use crate::creation;
 use crate::handlers::stepwise::Pace;
-use crate::handlers::{groups, share, topics};
+use crate::handlers::{groups, share, stepwise, topics};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
-    if let Err(code) = prepare(&context, &request.group_id.0).await {
+    if let Err(code) = prepare(&context, &request).await {
         context.discard(request).await;
         return failed(code);
     }
@@ -71,13 +71,22 @@ fn failed(code: ErrorCode) -> AlterShareGroupOffsetsResponse {
 }
 
 /// Like [`check`], but accepts a group that does not exist yet. The leaders drop their copies of its state.
-async fn prepare(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
+async fn prepare(context: &Context, request: &AlterShareGroupOffsetsRequest) -> Result<(), ErrorCode> {
+    let group = &request.group_id.0;
     groups::check_is_client(context)?;
     match check(context, Operation::Read, group).await {
         Err(ErrorCode::GroupIdNotFound) if share_queries::is_id_free_here(&context.core, group).await? => {}
         checked => checked?,
     }
-    context.core.reload_share_group(group, None, &[]).await
+    context.core.reload_share_group(group, None, &[]).await?;
+
+    let image = context.core.image();
+    let named = request.topics.iter().filter(|topic| !topic.partitions.is_empty()).map(|topic| &topic.topic_name);
+    let id_of = |name: &TopicName| {
+        let is_allowed = context.is_allowed(Operation::Read, ResourceType::Topic, name);
+        image.topic(name.0.as_str()).filter(|_| is_allowed).map(|topic| topic.id)
+    };
+    share::note_topics(context, group, stepwise::map(named, id_of).await.into_iter().flatten().collect()).await
 }
 
 /// The group must exist and be empty.

@@ -23,7 +23,7 @@ pub(crate) mod k91_alter_share_group_offsets;
 pub(crate) mod k92_delete_share_group_offsets;
 pub mod state;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
 use thalweg_coordinator::Now;
@@ -239,6 +239,15 @@ pub async fn note_begun(
     note(context, group, move |shard, caller, now| shard.share_begun(&id, &partitions, create, caller, now)).await
 }
 
+/// Creates a missing group, and lets it account for these topics. State without a group could never be deleted.
+pub async fn note_topics(context: &Context, group: &StrBytes, topics: BTreeSet<uuid::Uuid>) -> Result<(), ErrorCode> {
+    if topics.is_empty() {
+        return Ok(());
+    }
+    let id = group.clone();
+    note(context, group, move |shard, caller, now| shard.share_introduced(&id, &topics, caller, now)).await
+}
+
 async fn note<F>(context: &Context, group: &StrBytes, change: F) -> Result<(), ErrorCode>
 where
     F: FnOnce(&mut GroupShard, &Caller<replies::ShareKept>, Now) -> Vec<Effect> + Send + 'static,
@@ -249,11 +258,17 @@ where
     }
 }
 
+/// A deletion's memory for one partition: its state, its place in several lists, and the proof of its leader.
+const STORED_PARTITION_BYTES: usize = 512;
+
 type StoredPartitions = BTreeMap<uuid::Uuid, Vec<TopicIndex>>;
 
 /// The partitions for which a group has state, by topic.
 async fn stored_partitions(context: &Context, group: &StrBytes) -> Result<StoredPartitions, ErrorCode> {
+    context.allowance().check()?;
     let states = context.core.with_share_coordinators(context.core.share_states(group)).await?;
+    context.allowance().pay(states.len() * STORED_PARTITION_BYTES)?;
+    context.core.image_with(states.iter().map(|(name, ..)| (name.topic, name.partition))).await?;
     let mut stored = StoredPartitions::new();
     stepwise::map(states, |(name, ..)| stored.entry(name.topic).or_default().push((name.topic, name.partition))).await;
     Ok(stored)

@@ -63,6 +63,7 @@ impl GroupShard {
         let Some(after) = draft.group.member(&member.id).cloned() else {
             return Err(ErrorCode::UnknownServerError.into());
         };
+        self.reserve_memory(id, 0, draft.new_assigned_size()).map_err(Refusal::no_memory)?;
         let response = joined(&after);
         self.cx.timers.cancel(&TimerKey { group: id.clone(), timer: GroupTimer::MemberJoin(after.id.clone()) });
         let reads_others = draft.group.epoch.epoch != epoch_before;
