@@ -64,6 +64,10 @@ shellcheck tests/run.sh
 ruff format --quiet --diff
 ruff check --quiet
 mypy --no-error-summary dashboards pictures tests
+# The benchmark's only Python needs the same client.
+ruff format --quiet --diff --config pyproject.toml ../bench/librdkafka
+ruff check --quiet --config pyproject.toml ../bench/librdkafka
+mypy --no-error-summary ../bench/librdkafka
 python -m dashboards --check
 promtool check config --lint-fatal prometheus/prometheus.yml > /dev/null
 promtool check rules --lint-fatal prometheus/recording.yml prometheus/alerts.yml > /dev/null

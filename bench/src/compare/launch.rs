@@ -59,7 +59,7 @@ pub struct Setup {
     pub(super) memory_cap: Option<Rc<MemoryCap>>,
     /// The file system for the data, instead of the work directory.
     pub(super) disk: Option<Rc<Disk>>,
-    /// A PEM file with key and certificate. It adds a TLS listener.
+    /// A PEM file with key and certificate, beside the certificate's `.crt`. It adds a TLS listener, and TLS between brokers.
     pub(super) key_store: Option<PathBuf>,
     /// Thalweg serves its `registry`, `console` or `proxy`. That excludes TLS, whose port it takes.
     pub(super) service: Option<&'static str>,
@@ -130,7 +130,20 @@ fn settings_of(system: &System, setup: &Setup) -> Vec<(String, String)> {
     let phase = std::iter::once(DELETE_DELAY).chain(setup.settings.iter().copied());
     let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
     let phase = phase.map(owned).chain(tls.map(owned));
-    phase.chain(system.settings.iter().cloned()).collect()
+    phase.chain(peer_tls(system, setup)).chain(system.settings.iter().cloned()).collect()
+}
+
+/// TLS for the replication in a cluster.
+fn peer_tls(system: &System, setup: &Setup) -> Vec<(String, String)> {
+    let Some(key_store) = setup.key_store.as_ref().filter(|_| setup.nodes > 1) else { return Vec::new() };
+    let certificate = key_store.with_extension("crt").display().to_string();
+    let mut settings = vec![("ssl.truststore.type", "PEM"), ("ssl.truststore.location", &certificate)];
+    if system.is_thalweg() {
+        settings.extend([("security.inter.broker.protocol", "SSL"), ("super.users", "User:CN=thalweg-bench")]);
+    } else {
+        settings.push(("inter.broker.listener.name", "SSL"));
+    }
+    settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 impl Launch {

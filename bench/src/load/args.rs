@@ -106,6 +106,9 @@ struct ProduceFlags {
     /// The compressible percentage of each value
     #[arg(long)]
     compressible: Option<u8>,
+    /// Whether values are cut from JSON events, instead of random bytes
+    #[arg(long, conflicts_with = "compressible")]
+    json_values: Option<bool>,
     /// none, gzip, snappy, lz4 or zstd
     #[arg(long, value_parser = parse_compression)]
     compression: Option<Compression>,
@@ -184,6 +187,9 @@ struct ConsumeFlags {
     /// Use read_committed isolation for all consumers
     #[arg(long)]
     read_committed: Option<bool>,
+    /// Whether all consumers commit their offsets after each response with records, and wait for that
+    #[arg(long)]
+    commit: Option<bool>,
 }
 
 impl Args {
@@ -244,6 +250,7 @@ impl ProduceFlags {
             (to.size, to.sizes) = (None, self.sizes.clone());
         }
         set(&mut to.compressible, self.compressible.as_ref());
+        set(&mut to.json_values, self.json_values.as_ref());
         set(&mut to.compression, self.compression.as_ref());
         set(&mut to.keys, self.keys.as_ref());
         set(&mut to.key_count, self.key_count.as_ref());
@@ -287,6 +294,7 @@ impl ConsumeFlags {
         set(&mut to.fetch_max_bytes, self.fetch_max_bytes.as_ref());
         set(&mut to.partition_max_bytes, self.partition_max_bytes.as_ref());
         set(&mut to.read_committed, self.read_committed.as_ref());
+        set(&mut to.commit, self.commit.as_ref());
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-use super::file::{Micros, ProbeFile};
+use super::file::{Durable, Extent, Micros, ProbeFile};
 
 /// The best figures of the host and the device, from a probe.
 #[derive(Clone, PartialEq, Debug)]
@@ -21,6 +21,14 @@ pub(crate) struct Limits {
     pub(crate) durable_bytes_s: f64,
     /// The largest bandwidth of reads, in bytes per second.
     pub(crate) read_bytes_s: f64,
+}
+
+/// The largest bandwidth of durable writes to blocks that were never written, as those of segments are.
+pub(crate) fn fresh_bytes_s(path: &Path) -> Result<f64> {
+    let file = ProbeFile::load(path)?;
+    let fresh = file.cells.iter().filter(|cell| cell.extent == Some(Extent::Fallocated));
+    let rates = fresh.filter(|cell| cell.durable != Some(Durable::No)).map(|cell| cell.bytes_s);
+    rates.max_by(f64::total_cmp).with_context(|| format!("{} has no durable writes to fresh blocks", path.display()))
 }
 
 impl Limits {

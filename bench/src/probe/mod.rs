@@ -29,7 +29,7 @@ pub(crate) use self::file::Micros;
 use self::file::{Cell, Device, FORMAT, Measure, ProbeFile};
 use self::floor::Floor;
 pub(crate) use self::floor::FloorTrips;
-pub(crate) use self::limits::Limits;
+pub(crate) use self::limits::{Limits, fresh_bytes_s};
 use self::measure::Bench;
 use self::plan::Selection;
 use self::scratch::Scratch;
@@ -117,7 +117,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 }
 
 /// The size limit of a write-once file.
-const FRESH_BYTES: u64 = 64 << 20;
+const FRESH_BYTES: u64 = 256 << 20;
 
 /// Fails before the measurement if the result cannot be saved.
 fn writable(out: &Path) -> Result<()> {

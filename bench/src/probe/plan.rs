@@ -77,11 +77,16 @@ fn log(size: u32, depth: u32) -> Spec {
     write(Extent::Prezeroed, Durable::ODsync, size, depth)
 }
 
+/// The write pattern of segments at their best.
+fn segments() -> Spec {
+    write(Extent::Fallocated, Durable::ODsync, MIB, 4)
+}
+
 fn quick() -> Vec<Spec> {
     let mut cells =
         vec![write(Extent::Prezeroed, Durable::No, 4 * KIB, 1), write(Extent::Prezeroed, Durable::No, MIB, 4)];
     cells.extend(DEPTHS.map(|depth| log(4 * KIB, depth)));
-    cells.extend([log(64 * KIB, 1), log(MIB, 1), log(MIB, 4)]);
+    cells.extend([log(64 * KIB, 1), log(MIB, 1), log(MIB, 4), segments()]);
     let others = [Durable::RwfDsync, Durable::Fdatasync, Durable::Linked];
     cells.extend(others.map(|durable| write(Extent::Prezeroed, durable, 4 * KIB, 1)));
     cells.extend([Extent::Growing, Extent::Fallocated].map(|extent| write(extent, Durable::ODsync, 4 * KIB, 1)));
@@ -106,6 +111,7 @@ fn default() -> Vec<Spec> {
         cells.extend([1, 4].map(|depth| write(extent, Durable::ODsync, 4 * KIB, depth)));
         cells.push(write(extent, Durable::Fdatasync, 4 * KIB, 1));
     }
+    cells.push(segments());
     cells.extend([1, 4, 16, 32].map(|depth| read(Measure::ReadRandom, 4 * KIB, depth)));
     cells.extend([1, 4].map(|depth| read(Measure::ReadSequential, MIB, depth)));
     cells

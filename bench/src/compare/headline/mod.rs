@@ -2,6 +2,7 @@
 //!
 //! Each broker's memory is limited together with its page cache. So Kafka too writes to the drive while it is measured.
 
+mod highest_rate;
 mod loads;
 mod page;
 mod plot;
@@ -18,11 +19,11 @@ use super::results::{Line, Row, Side, metrics, values};
 use super::schedule::{Measurement as _, take_turns};
 use super::session::Bench;
 use super::tables::median;
-use crate::probe::Limits;
+use crate::probe::fresh_bytes_s;
 
 const DRIVE: &str = "drive";
 const DRIVE_LIMIT: &str = "durable_mb_s";
-const LAYOUT: &str = "- each started system is one broker, which shares its CPUs with the generator over loopback; \
+const LAYOUT: &str = "- each started system is one broker, or three for three replicas, and shares its CPUs with the generator over loopback; \
     CPU time is that of those CPUs, less the generator's and the idle brokers'";
 const OTHER_HOSTS: &str = "- the hardware above is the generator's; the brokers keep their own settings, \
     so kafka-durable syncs only the loads' topics, and not those of its coordinators";
@@ -59,14 +60,13 @@ fn probe_drive(bench: &mut Bench) -> Result<()> {
     probe.args(["probe", "--quick", "--out"]).arg(&file).arg(&bench.work);
     output(&mut probe, "probe", &bench.out, GRACE, &bench.interrupt)?;
 
-    let limits = Limits::load(&file)?;
     bench.results.add(Line::Row(Row {
         phase: DRIVE.to_owned(),
-        case: "large durable writes".to_owned(),
+        case: "large durable writes to fresh blocks".to_owned(),
         system: DRIVE.to_owned(),
         side: Side::Theirs,
         rep: 1,
-        metrics: metrics(&[(DRIVE_LIMIT, limits.durable_bytes_s / 1e6)]),
+        metrics: metrics(&[(DRIVE_LIMIT, fresh_bytes_s(&file)? / 1e6)]),
     }))
 }
 

@@ -10,7 +10,7 @@ use crate::compare::tables::{cell, missing, ratio};
 
 const INTRODUCTION: &str = "\
 One run of `thalweg-bench compare --headline`, which wrote this page. Each cell is the median of alternating repetitions, with their range.
-MB/s are uncompressed values, in prepared batches that are sent repeatedly, without idempotence. A system that falls behind an offered rate has only latencies.
+MB/s are uncompressed values, in prepared batches that are sent repeatedly unless the producers are idempotent. A system that falls behind an offered rate has only latencies.
 The [method](README.md#headline-loads) has the details, and [FEATURES.md](FEATURES.md) has other measurements.
 ";
 
@@ -38,6 +38,17 @@ const TRANSACTIONS: &[Figure] = &[
     ("p99_us", "p99 of EndTxn, µs"),
     (CPU, "CPU µs per transaction"),
 ];
+const LIBRDKAFKA: &[Figure] = &[
+    ("transactions_s", "transactions/s"),
+    ("p50_us", "p50 of a transaction, µs"),
+    ("p99_us", "p99 of a transaction, µs"),
+];
+const COLD_READER: &[Figure] = &[
+    ("read_mb_s", "MB/s of the cold reader"),
+    ("tail_p50_us", "p50 from end to end, µs"),
+    ("tail_p99_us", "p99 from end to end, µs"),
+];
+const HIGHEST_RATE: &[Figure] = &[("records_s", "records/s")];
 const COMMITS: &[Figure] = &[("p50_us", "p50, µs"), ("p99_us", "p99, µs"), (CPU, "CPU µs per commit")];
 const SHARES: &[Figure] = &[
     ("records_s", "records/s"),
@@ -57,7 +68,11 @@ pub(super) const fn figures(load: Load) -> &'static [Figure] {
         Load::Plain | Load::Batches | Load::Compacted | Load::Keyed | Load::Scattered | Load::Lz4 | Load::Zstd => {
             CLOSED_LOOP
         }
-        Load::Retention | Load::Clients => WITH_CONSUMERS,
+        Load::Idempotent => CLOSED_LOOP,
+        Load::Retention | Load::Clients | Load::Replicated => WITH_CONSUMERS,
+        Load::ColdReader => COLD_READER,
+        Load::HighestRate => HIGHEST_RATE,
+        Load::Librdkafka => LIBRDKAFKA,
         Load::Transactions => TRANSACTIONS,
         Load::Commits => COMMITS,
         Load::Shares => SHARES,
@@ -92,7 +107,8 @@ fn conditions(lines: &[Line]) -> String {
         }
     }
     out.extend(
-        drive_limit_mb_s(lines).map(|limit| format!("- the drive's limit: {limit:.0} MB/s of large durable writes\n")),
+        drive_limit_mb_s(lines)
+            .map(|limit| format!("- the drive's limit: {limit:.0} MB/s of large durable writes to fresh blocks\n")),
     );
     out
 }

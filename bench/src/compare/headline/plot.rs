@@ -34,7 +34,7 @@ struct Comparison {
 /// `None` for a figure that the plot omits, or that Kafka lacks.
 fn compare(lines: &[Line], load: Load, metric: &str) -> Option<Comparison> {
     let (name, is_cost) = match metric {
-        "mb_s" | "records_s" | "transactions_s" => ("throughput", false),
+        "mb_s" | "read_mb_s" | "records_s" | "transactions_s" => ("throughput", false),
         "machine_cpu_s_per_gb" | "machine_cpu_s_per_million" => ("CPU time", true),
         "tail_p50_us" | "p50_us" => ("p50", true),
         "tail_p99_us" | "p99_us" => ("p99", true),

@@ -20,7 +20,7 @@ mod start;
 pub(super) mod sustained;
 pub(super) mod tail;
 pub mod throughput;
-mod tls;
+pub(super) mod tls;
 pub mod transactions;
 pub mod writes;
 

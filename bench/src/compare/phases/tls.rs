@@ -20,7 +20,7 @@ const OPENSSL: &str = "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=thalw
                        -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE";
 
 /// Creates a self-signed certificate, and client properties that trust it.
-pub(super) fn setup(bench: &Bench) -> Result<Setup> {
+pub(in crate::compare) fn setup(bench: &Bench) -> Result<Setup> {
     let [key, certificate, key_store] = ["tls.key", "tls.crt", "tls.pem"].map(|name| bench.work.join(name));
     let mut openssl = Command::new("openssl");
     openssl.args(OPENSSL.split_whitespace()).arg("-keyout").arg(&key).arg("-out").arg(&certificate);
@@ -29,6 +29,12 @@ pub(super) fn setup(bench: &Bench) -> Result<Setup> {
     let properties = format!("security.protocol=SSL\nssl.ca.location={}\n", certificate.display());
     std::fs::write(bench.work.join(CLIENT_CONFIG), properties)?;
     Ok(Setup { key_store: Some(key_store), ..Setup::single("one broker, for TLS") })
+}
+
+/// Makes the session's loads use TLS, and returns the address for them.
+pub(in crate::compare) fn connect(session: &mut Session<'_>) -> Result<String> {
+    session.client_config = Some(session.bench.work.join(CLIENT_CONFIG));
+    session.deployment.broker.tls_bootstrap().context("the broker has no TLS listener")
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
@@ -44,13 +50,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 /// Writes a new topic and reads it once.
 fn transfer(session: &mut Session<'_>, topic: &str, is_tls: bool) -> Result<(Measured, Measured)> {
     let records = session.bench.sizes.first_read_mb * 1_000_000 / 1024;
-    let bootstrap = if is_tls {
-        session.deployment.broker.tls_bootstrap()
-    } else {
-        Some(session.deployment.broker.bootstrap.clone())
-    };
-    let bootstrap = bootstrap.context("the broker has no TLS listener")?;
-    session.client_config = is_tls.then(|| session.bench.work.join(CLIENT_CONFIG));
+    session.client_config = None;
+    let bootstrap = if is_tls { connect(session)? } else { session.deployment.broker.bootstrap.clone() };
     session.create(topic, 6, &[])?;
     let write = Scenario {
         bootstrap: bootstrap.clone(),

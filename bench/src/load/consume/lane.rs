@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use thalweg_client::fetch::{FetchLimits, FetchedTopic, Fetcher, Reading, Session};
 
+use super::commits::Committer;
 use super::drain::Drain;
 use super::moved::Moved;
 use super::peers::Peers;
@@ -19,10 +20,12 @@ use crate::result::Role;
 /// How often a lane without partitions checks for new ones.
 const IDLE: Duration = Duration::from_millis(10);
 
-/// The settings of all consumers of one role.
+/// The settings of all consumers of one group.
 #[derive(Clone)]
 pub(super) struct ConsumerSettings {
     pub(super) role: Role,
+    /// `None` unless the consumers commit.
+    pub(super) group: Option<String>,
     pub(super) limits: FetchLimits,
     /// A partition is reread from its start when its end is reached.
     pub(super) repeat: bool,
@@ -40,6 +43,7 @@ pub(super) struct Lane {
     pub(super) reading: Reading,
     /// By slot, the first offset to count in the current response; `None` counts nothing.
     pub(super) wanted_from: Vec<Option<i64>>,
+    committer: Option<Committer>,
     pub(super) moved: Moved,
     pub(super) drain: Option<Drain>,
     /// The lanes that this one started for new leaders.
@@ -62,12 +66,14 @@ impl Lane {
     ) -> Result<Self> {
         let ids = settings.topics.iter().all(|topic| !topic.id.is_nil());
         let fetcher = Fetcher::new(shared.scenario.access.open(peer, TIMEOUT)?, ids, &settings.limits)?;
+        let committer = settings.group.as_ref().map(|group| Committer::open(&shared.scenario, group)).transpose()?;
         peers.join(leader);
         Ok(Self {
             meter: shared.recorder.meter(settings.role),
             session: Session::new(Arc::clone(&settings.topics)),
             reading: Reading::new(settings.limits.read_committed),
             wanted_from: Vec::new(),
+            committer,
             moved: Moved::default(),
             drain: None,
             children: Vec::new(),
@@ -143,9 +149,22 @@ impl Lane {
         self.advance(request.correlation_id)?;
         let next =
             if must_stop_waiting(&self.shared, self.settings.role, self.drain.as_ref()) { None } else { self.send()? };
+        let uncommitted = self.uncommitted();
         self.count(request.correlation_id, request.sent_ns, now_ns)?;
         self.fetcher.clear();
+        if let Some(committer) = self.committer.as_mut().filter(|_| !uncommitted.is_empty()) {
+            committer.commit(&self.settings.topics, &uncommitted)?;
+        }
         Ok(next)
+    }
+
+    /// The positions that the current response has advanced, if this lane commits.
+    fn uncommitted(&self) -> Vec<(Partition, i64)> {
+        if self.committer.is_none() {
+            return Vec::new();
+        }
+        let advanced = self.session.live().filter(|(slot, _)| matches!(self.wanted_from.get(*slot), Some(Some(_))));
+        advanced.map(|(slot, partition)| (partition, self.session.position(slot))).collect()
     }
 
     fn send(&mut self) -> Result<Option<InFlight>> {

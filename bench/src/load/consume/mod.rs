@@ -5,6 +5,7 @@
 
 mod advance;
 mod arrivals;
+mod commits;
 mod count;
 mod drain;
 mod lane;
@@ -75,8 +76,9 @@ pub(super) fn report_missing(shared: &Shared, steps: &mut [Step]) {
 /// Connects the lanes of one role, with each partition at its start offset.
 fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consume) -> Result<Vec<Lane>> {
     let topic = |topic: &super::topics::Topic| FetchedTopic { name: topic_name(&topic.name), id: topic.id };
-    let settings = ConsumerSettings {
+    let mut settings = ConsumerSettings {
         role,
+        group: None,
         limits: limits(consume),
         repeat: consume.repeat.unwrap_or(false),
         topics: cluster.topics.iter().map(topic).collect(),
@@ -87,7 +89,10 @@ fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consum
     };
     let offsets = offsets(&shared.scenario.access, cluster, &settings.topics, begin)?;
     let mut lanes = Vec::new();
-    for consumer in (0..consume.groups).flat_map(|_| 0..consume.consumers as usize) {
+    let members = |group| (0..consume.consumers as usize).map(move |consumer| (group, consumer));
+    for (group, consumer) in (0..consume.groups).flat_map(members) {
+        let name = format!("thalweg-bench-{}-{}-{group}", shared.scenario.topics.name, role.name());
+        settings.group = consume.commit.then_some(name);
         let peers = Arc::new(Peers::default());
         for (leader, partitions) in assignment(cluster, consumer, consume.consumers as usize) {
             let peer = address(cluster, leader)?;

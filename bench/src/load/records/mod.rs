@@ -67,6 +67,11 @@ impl Records {
         let topics: Vec<_> = topics.collect();
         let sizes = Sizes::new(&produce.sizes);
         let seed = u64::from(index) + 1;
+        let payload = if produce.json_values {
+            Payload::of_json(sizes.largest(), seed)
+        } else {
+            Payload::new(sizes.largest(), produce.compressible, seed)
+        };
         let mut records = Self {
             shared: Arc::clone(shared),
             schedule: Schedule::new(&shared.plan, shared.scenario.ramp_s * super::plan::SECOND_NS),
@@ -76,7 +81,7 @@ impl Records {
             limit: produce.records,
             next_due_ns: None,
             random: Random::new(seed << 32),
-            payload: Payload::new(sizes.largest(), produce.compressible, seed),
+            payload,
             schema_head: produce.schema_id.map(|id| (u128::from(id.cast_unsigned()) << 88).to_be_bytes()),
             sizes,
             keys: KeySource::new(produce),

@@ -1,4 +1,4 @@
-//! Record payloads: random bytes with a configurable compressibility.
+//! Record payloads: random bytes with a configurable compressibility, or JSON.
 
 use super::random::Random;
 use crate::load::moment;
@@ -30,6 +30,16 @@ impl Payload {
         Self { pool, at: 0, covered: None }
     }
 
+    /// Values are slices of a stream of events, so they compress like JSON and are no documents.
+    pub(crate) fn of_json(size_max: usize, seed: u64) -> Self {
+        let mut random = Random::new(seed);
+        let mut pool = Vec::new();
+        while pool.len() < POOL_BYTES + size_max {
+            pool.extend_from_slice(event(&mut random).to_string().as_bytes());
+        }
+        Self { pool, at: 0, covered: None }
+    }
+
     /// The next value. It begins with `head` if it is long enough.
     pub(crate) fn next(&mut self, size: usize, head: &[u8; moment::LEN]) -> &[u8] {
         // The header is written into the pool and later restored, so that a value is copied only into its batch.
@@ -43,6 +53,22 @@ impl Payload {
         self.covered = cut.first_chunk_mut().map(|place| std::mem::replace(place, *head));
         cut
     }
+}
+
+/// A click in a shop: fixed names, a few frequent values, numbers, and ids that do not compress.
+fn event(random: &mut Random) -> serde_json::Value {
+    let mut pick = |choices: [&'static str; 4]| choices.into_iter().nth(random.below(4) as usize);
+    let kind = pick(["page_view", "add_to_cart", "search", "checkout"]);
+    let country = pick(["DE", "US", "BR", "IN"]);
+    let device = pick(["phone", "desktop", "tablet", "television"]);
+    serde_json::json!({
+        "event_id": uuid::Uuid::from_u64_pair(random.next(), random.next()).to_string(),
+        "type": kind,
+        "occurred_at_ms": 1_800_000_000_000 + random.below(3_600_000),
+        "user": { "id": random.below(1_000_000), "country": country, "device": device },
+        "page": format!("/catalog/products/{}", random.below(20_000)),
+        "item": { "quantity": 1 + random.below(5), "price_cents": random.below(50_000), "currency": "EUR" },
+    })
 }
 
 #[cfg(test)]
@@ -68,6 +94,18 @@ mod tests {
             let share = batch.build().unwrap().len() * 100 / size;
             assert!((least..=most).contains(&share), "{percent} %: {share} % were left");
         }
+    }
+
+    #[test]
+    fn json_compresses_to_about_a_quarter() {
+        let mut payload = Payload::of_json(1000, 7);
+        let mut batch = BatchBuilder::new().with_compression(Compression::Zstd);
+        for _ in 0..64 {
+            batch.push(TimestampMs(0), None, Some(payload.next(1000, &HEAD)), &[]).unwrap();
+        }
+        let size = batch.size_bytes();
+        let share = batch.build().unwrap().len() * 100 / size;
+        assert!((15..=35).contains(&share), "{share} % were left");
     }
 
     #[test]

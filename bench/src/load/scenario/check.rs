@@ -89,6 +89,9 @@ fn check_produce(produce: &mut Produce) -> Result<()> {
     }
     check_sizes(produce)?;
     within("produce.compressible", produce.compressible, 0..=100)?;
+    if produce.json_values && produce.compressible > 0 {
+        bail!("produce.json_values excludes produce.compressible");
+    }
     within("produce.key_count", produce.key_count, 1..=1 << 40)?;
     within("produce.key_bytes", produce.key_bytes, 1..=65_536)?;
     let spread = *produce.spread.get_or_insert(if produce.keys == Keys::None { Spread::Batch } else { Spread::Key });

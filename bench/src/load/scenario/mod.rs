@@ -119,6 +119,9 @@ pub struct Consume {
     pub fetch_max_bytes: i32,
     pub partition_max_bytes: i32,
     pub read_committed: bool,
+    /// Whether each consumer commits its offsets after each response with records.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub commit: bool,
     /// Whether catch-up consumers restart at the end. Validation fills in the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeat: Option<bool>,
@@ -134,6 +137,7 @@ impl Default for Consume {
             fetch_max_bytes: 50 << 20,
             partition_max_bytes: 1 << 20,
             read_committed: false,
+            commit: false,
             repeat: None,
         }
     }

@@ -22,6 +22,9 @@ pub struct Produce {
     pub size: Option<u32>,
     pub sizes: Vec<Size>,
     pub compressible: u8,
+    /// Values are cut from JSON events, instead of random bytes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub json_values: bool,
     /// Values begin with this id in the registry's wire format, instead of with their due time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schema_id: Option<i32>,
@@ -65,6 +68,7 @@ impl Default for Produce {
             size: None,
             sizes: Vec::new(),
             compressible: 0,
+            json_values: false,
             schema_id: None,
             compression: Compression::None,
             keys: Keys::None,
