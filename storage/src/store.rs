@@ -99,6 +99,8 @@ pub struct StoreConfig {
     pub checkpoint_pause: Duration,
     /// A log's pending entries of this size are written directly to its segment, where the log allows it.
     pub direct_min_bytes: Option<usize>,
+    /// Only large runs are written directly while the drive has headroom.
+    pub direct_follows_drive: bool,
     /// The largest read-ahead for a sequential reader.
     pub read_ahead_bytes: usize,
     /// `producer.id.expiration.ms`, until [`Store::set_producer_id_expiration`].
@@ -135,6 +137,7 @@ impl Default for StoreConfig {
             unflushed_bytes: CoreLimits::default().unflushed_bytes,
             checkpoint_pause: Duration::ZERO,
             direct_min_bytes: None,
+            direct_follows_drive: false,
             read_ahead_bytes: CoreLimits::default().read_ahead_bytes,
             producer_id_expiration_ms: 86_400_000,
             producer_id_expiration_check_interval_ms: 600_000,

@@ -13,6 +13,9 @@ use thalweg_storage::log::{CacheShare, CompactionBudget, LogConfig};
 use thalweg_storage::store::{ScrubBudget, StoreConfig};
 use thalweg_storage::wal::WalConfig;
 
+/// The least size of a direct append on a drive without headroom.
+const DIRECT_MIN_BYTES: usize = 30_000;
+
 /// Ticks of Raft's clock without a leader before a follower stands for election.
 const ELECTION_TICKS: usize = 10;
 /// Ticks between a leader's heartbeats.
@@ -43,7 +46,7 @@ pub fn store_config(config: &Config, core: usize, cores: usize, cache_share: Cac
             file_size_bytes: config.wal_file_bytes,
             files_max: config.wal_files_max,
             writes_in_flight_max: config.wal_writes_in_flight,
-            write_interval: config.wal_write_interval.unwrap_or_default(),
+            write_interval: config.wal_write_interval,
             block_size_max_bytes: config.wal_block_bytes,
         },
         has_wal_drive: config.wal_dir.is_some(),
@@ -56,7 +59,8 @@ pub fn store_config(config: &Config, core: usize, cores: usize, cache_share: Cac
         flush_bytes: config.segment_flush_bytes,
         unflushed_bytes: config.unwritten_bytes_max_per_core(),
         checkpoint_pause: CHECKPOINT_PAUSE,
-        direct_min_bytes: config.segment_direct_min_bytes,
+        direct_min_bytes: Some(config.segment_direct_min_bytes.unwrap_or(DIRECT_MIN_BYTES)).filter(|bytes| *bytes > 0),
+        direct_follows_drive: config.segment_direct_min_bytes.is_none(),
         read_ahead_bytes: config.read_ahead_bytes,
         producer_id_expiration_ms: config.producer_id_expiration_ms(),
         producer_id_expiration_check_interval_ms: milliseconds(config.producer_id_expiration_check_interval),

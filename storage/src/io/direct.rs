@@ -244,6 +244,10 @@ impl DiskFile for DirectFile {
         self.sector_bytes
     }
 
+    fn flush_interval(&self) -> Option<std::time::Duration> {
+        self.meter.queue.flush_interval()
+    }
+
     fn break_even_bytes(&self) -> Option<usize> {
         self.meter.costs.get().break_even_bytes()
     }

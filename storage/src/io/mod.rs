@@ -137,6 +137,10 @@ pub trait DiskFile {
     fn break_even_bytes(&self) -> Option<usize> {
         None
     }
+    /// This core's share of its drive's budget of flushes, as the time between two. `None` for a drive without one.
+    fn flush_interval(&self) -> Option<std::time::Duration> {
+        None
+    }
     /// Writes the whole buffer at an aligned position. Writes in flight may reach the drive in any order.
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>>;
     /// Writes `parts`, padded with zeros to whole blocks. They are copied only when the drive's queue admits the write,

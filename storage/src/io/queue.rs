@@ -28,6 +28,9 @@ const WINDOW_BYTES_PER_US: usize = 256;
 const PACED_UNIT_BYTES: usize = 64 << 10;
 /// A paced drive writes at least one window in this time.
 const WINDOW_TIME_MAX: Duration = Duration::from_micros(500);
+/// A paced drive's budget of flushes, as the time between two. Its cores share it.
+const FLUSH_INTERVAL: Duration = Duration::from_micros(500);
+const CORE_FLUSH_INTERVAL_MAX: Duration = Duration::from_millis(4);
 /// One core's direct appends in flight. This bounds their copies in memory, and is enough to keep a drive busy.
 const CORE_URGENT_BYTES: usize = 4 << 20;
 
@@ -39,6 +42,7 @@ pub(super) struct WriteQueue {
     urgent_began: Cell<Option<Instant>>,
     urgent_time_min: Cell<Option<Duration>>,
     pub(super) is_paced: Cell<bool>,
+    flush_interval: Duration,
     /// The mean time between urgent writes, up to [`WINDOW_TIME_MAX`].
     window_time: Cell<Duration>,
     /// The earliest start of the next background write.
@@ -63,9 +67,14 @@ impl WriteQueue {
             urgent_began: Cell::new(None),
             urgent_time_min: Cell::new(None),
             is_paced: Cell::new(false),
+            flush_interval: (FLUSH_INTERVAL * cores as u32).min(CORE_FLUSH_INTERVAL_MAX),
             window_time: Cell::new(WINDOW_TIME_MAX),
             paced_until: Cell::new(None),
         }
+    }
+
+    pub(super) fn flush_interval(&self) -> Option<Duration> {
+        self.is_paced.get().then_some(self.flush_interval)
     }
 
     /// Counts an urgent write that starts at once.

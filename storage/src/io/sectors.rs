@@ -152,6 +152,10 @@ impl DiskFile for LargeSectorFile {
         self.read_with(DiskFile::read_in_background, position, len).boxed_local()
     }
 
+    fn flush_interval(&self) -> Option<std::time::Duration> {
+        self.inner.flush_interval()
+    }
+
     fn break_even_bytes(&self) -> Option<usize> {
         self.inner.break_even_bytes()
     }

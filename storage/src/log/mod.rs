@@ -350,9 +350,14 @@ impl PartitionLog {
         Some(self.producers().get(self.transactions.first_open_producer()?)?.written_at)
     }
 
+    /// Whether the last entry is a batch or a marker of a transaction.
+    pub(crate) fn ends_in_transaction(&self) -> bool {
+        self.tail.get(self.last_index()).is_some_and(|held| held.part.is_some())
+    }
+
     /// Whether a replica with all entries up to `index` has all records before `offset`, which must be committed.
     pub fn is_held_up_to(&self, offset: KafkaOffset, index: RaftIndex) -> bool {
-        if index >= self.commit {
+        if index >= self.last_committed() {
             return true;
         }
         match self.tail.get(index) {

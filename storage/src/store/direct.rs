@@ -3,12 +3,16 @@
 
 use std::cell::Cell;
 
+use super::unlogged::LARGE_RUN_BYTES;
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::log::{DirectAppends, LogRef, PartitionLog, Shipment, pack, write_direct};
 
 /// On any drive, entries gather once their log has this many times the minimum of a direct append in flight.
 const GATHER_FACTOR_MAX: usize = 2;
+
+/// A drive has headroom while all cores together have fewer uncommitted bytes.
+const HEADROOM_BYTES: usize = 2 << 20;
 
 /// The bytes of all referenced batches, and the part that the last checkpoint covers.
 #[derive(Default)]
@@ -36,11 +40,22 @@ impl Inner {
     pub(super) fn gathers(&self, log: &mut PartitionLog, bytes: usize) -> bool {
         let Some(min_bytes) = self.config.direct_min_bytes else { return false };
         let pending_bytes = log.unlogged.bytes_in_wal(self.wal.durable()) + bytes;
+        if pending_bytes < LARGE_RUN_BYTES && !log.config().has_bulk_appends && self.has_headroom() {
+            return false;
+        }
         // A run saves its bytes and costs a sync. The bytes in flight grow with the drive's load.
         let break_even_bytes = || self.wal.break_even_bytes().unwrap_or(usize::MAX).min(GATHER_FACTOR_MAX * min_bytes);
         let is_busy =
             log.config().has_bulk_appends || pending_bytes >= min_bytes && pending_bytes >= break_even_bytes();
         (bytes >= min_bytes || is_busy) && self.takes_run(log)
+    }
+
+    /// Whether the drive keeps up with this core. Writing bytes twice then costs less than a sync for each log.
+    fn has_headroom(&self) -> bool {
+        let memory = &self.shared.memory;
+        let in_flight_bytes = memory.unflushed_bytes.get() - memory.committed_bytes.get();
+        let share_bytes = (HEADROOM_BYTES / self.config.cores as usize).max(LARGE_RUN_BYTES);
+        self.config.direct_follows_drive && in_flight_bytes < share_bytes
     }
 
     /// Whether the log's waiting entries become a direct append.

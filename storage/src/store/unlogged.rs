@@ -2,7 +2,7 @@
 //!
 //! | entry | goes to |
 //! |---|---|
-//! | one of few bytes in flight | the write-ahead log, at once |
+//! | one of few bytes in flight, or of a drive with headroom | the write-ahead log, at once |
 //! | large, one of many bytes in flight, or a mirror's | its log's unlogged entries, which are written when the previous write has finished |
 //! | deferred by write caching | the unlogged entries too, until they fill a run or reach their deadline |
 //!
@@ -30,8 +30,8 @@ use crate::wal::WalRecord;
 
 mod rounds;
 
-/// A run of this size does not wait for a round.
-const LARGE_RUN_BYTES: usize = 256 << 10;
+/// A run of this size is worth its sync on any drive, and does not wait for a round.
+pub(super) const LARGE_RUN_BYTES: usize = 256 << 10;
 /// The maximum number of logs with a write in flight.
 const IN_FLIGHT_MAX: usize = 32;
 /// The longest wait of a confirmation for another record's write. Until it is durable, corruption looks like a torn write.
@@ -87,6 +87,10 @@ impl Store {
             inner.log_in_full(&mut log);
         }
         log.try_append(entry.clone())?;
+        if log.ends_in_transaction() {
+            // A transaction takes five writes in a row.
+            inner.wal.hurry();
+        }
         if may_wait && (urgency == Urgency::Deferred || log.has_unlogged() || inner.gathers(&mut log, bytes)) {
             log.unlogged.push(entry.index, bytes);
             log.unlogged.waiting.is_urgent |= urgency == Urgency::Now;

@@ -30,7 +30,8 @@ mod frame;
 mod gather;
 pub mod inspect;
 mod open;
-pub mod record;
+pub mod pace;
+mod record;
 pub mod recovery;
 mod reference;
 mod replay;
@@ -59,8 +60,8 @@ pub struct WalConfig {
     /// a record that needs more files by itself exceeds it.
     pub files_max: usize,
     pub writes_in_flight_max: usize,
-    /// The minimum time between the starts of two writes.
-    pub write_interval: Duration,
+    /// The minimum time between the starts of two writes. Without it, the drive's budget of flushes decides.
+    pub write_interval: Option<Duration>,
     pub block_size_max_bytes: usize,
 }
 
@@ -71,7 +72,7 @@ impl WalConfig {
             file_size_bytes: 64 << 20,
             files_max: 8,
             writes_in_flight_max: 4,
-            write_interval: Duration::ZERO,
+            write_interval: None,
             block_size_max_bytes: 1 << 20,
         }
     }
@@ -160,6 +161,11 @@ impl Wal {
         if retry {
             self.shared.filler.ring();
         }
+    }
+
+    /// Exempts the next write from the drive's budget of flushes.
+    pub(crate) fn hurry(&self) {
+        self.shared.state.borrow_mut().is_hurried = true;
     }
 
     /// The sequence up to which all records are durable.

@@ -27,6 +27,8 @@ pub(crate) struct State {
     pub(crate) covered: WalSequence,
     pub(crate) waiters: Waiters,
     pub(crate) flush_wanted: bool,
+    /// The next write does not wait for the drive's budget of flushes.
+    pub(crate) is_hurried: bool,
     pub(crate) closed: bool,
     /// `run` has returned.
     pub(crate) ended: bool,
@@ -112,6 +114,7 @@ impl State {
             covered: WalSequence::ZERO,
             waiters: Waiters::default(),
             flush_wanted: false,
+            is_hurried: false,
             closed: false,
             ended: false,
             poison: None,

@@ -9,19 +9,63 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 
 use super::Shared;
-use super::state::BlockWrite;
+use super::pace::Pace;
+use super::state::{BlockWrite, State};
 use crate::StorageError;
+use crate::types::WalSequence;
 
 /// A block's number, and the result of its write.
 type Done = (u64, io::Result<()>);
 /// They are few, so all are polled each time.
 type Writes = Vec<LocalBoxFuture<'static, Done>>;
 
+/// A write of this size is worth its flush, so it does not wait for the drive's budget.
+const WORTHWHILE_BYTES: usize = 64 << 10;
+
 /// The pause after the start of a write. Records gather during it, and share the next write.
-type Pause<'a> = Option<LocalBoxFuture<'a, ()>>;
+struct Pause<'a> {
+    timer: Option<LocalBoxFuture<'a, ()>>,
+    /// Decides unless the operator has set an interval.
+    pace: Pace,
+    /// The last record whose arrival the pace knows.
+    seen: WalSequence,
+    /// A record has arrived while a write was in flight.
+    has_overlap: bool,
+}
+
+impl<'a> Pause<'a> {
+    fn note_arrivals(&mut self, shared: &Shared, state: &State, is_writing: bool) {
+        if std::mem::replace(&mut self.seen, state.last_required) == state.last_required {
+            return;
+        }
+        self.has_overlap |= is_writing;
+        if self.timer.is_some() {
+            self.pace.note_arrival(shared.disk.instant());
+        }
+    }
+
+    fn holds(&self, shared: &Shared, state: &State) -> bool {
+        let is_exempt = match shared.config.write_interval {
+            Some(_) => state.fills_a_block(&shared.config),
+            None => state.is_hurried || state.gather.payload_len() >= WORTHWHILE_BYTES,
+        };
+        self.timer.is_some() && !state.closed && !is_exempt
+    }
+
+    fn begin(&mut self, shared: &'a Shared, state: &mut State, write: &BlockWrite) {
+        let is_small = !std::mem::take(&mut state.is_hurried) && write.buffer.len() < WORTHWHILE_BYTES;
+        let overlaps = std::mem::take(&mut self.has_overlap);
+        let interval = shared.config.write_interval.or_else(|| {
+            let share = write.file.handle.flush_interval().filter(|_| is_small)?;
+            self.pace.begin(shared.disk.instant(), share, overlaps).then_some(share)
+        });
+        self.timer = interval.filter(|interval| !interval.is_zero()).map(|interval| shared.disk.sleep(interval));
+    }
+}
 
 pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
-    let (mut writes, mut pause) = (Writes::new(), None);
+    let mut writes = Writes::new();
+    let mut pause = Pause { timer: None, pace: Pace::default(), seen: WalSequence::ZERO, has_overlap: false };
     loop {
         start_writes(shared, &mut writes, &mut pause);
         if writes.is_empty() && finished(shared, &mut writes) {
@@ -35,14 +79,14 @@ pub(super) async fn run(shared: &Shared) -> Result<(), StorageError> {
 }
 
 fn start_writes<'a>(shared: &'a Shared, writes: &mut Writes, pause: &mut Pause<'a>) {
-    let interval = shared.config.write_interval;
     let mut state = shared.state.borrow_mut();
     let before = state.current.file.number;
-    while (pause.is_none() || state.closed || state.fills_a_block(&shared.config))
+    pause.note_arrivals(shared, &state, !writes.is_empty());
+    while !pause.holds(shared, &state)
         && let Some(write) = state.next_write(&*shared.disk, &shared.config)
     {
+        pause.begin(shared, &mut state, &write);
         writes.push(Box::pin(write_block(write)));
-        *pause = (!interval.is_zero()).then(|| shared.disk.sleep(interval));
     }
     // On a full disk only flush and trim wake the filler. It would fail at once and wake the writer again.
     let needs_file = !state.disk_full && (state.current.file.number != before || state.wants_spare(&shared.config));
@@ -74,8 +118,9 @@ async fn write_block(write: BlockWrite) -> Done {
 /// Waits for a finished write. Returns `None` when another write may be ready to start.
 async fn next_event(shared: &Shared, writes: &mut Writes, pause: &mut Pause<'_>) -> Option<Done> {
     poll_fn(|context| {
-        if pause.as_mut().is_some_and(|rest| rest.poll_unpin(context).is_ready()) {
-            *pause = None;
+        if pause.timer.as_mut().is_some_and(|rest| rest.poll_unpin(context).is_ready()) {
+            pause.timer = None;
+            pause.pace.end();
             return Poll::Ready(None);
         }
         for (at, write) in writes.iter_mut().enumerate() {

@@ -13,7 +13,8 @@ const TOPIC: &str = "large";
 
 #[test]
 fn direct_appends_survive_the_death_of_all_nodes_and_rot_on_one() {
-    let mut cluster = Cluster::start::<3>(Options::default().cores(1));
+    let mut cluster =
+        Cluster::start::<3>(Options::default().cores(1).property("thalweg.segment.direct.min.bytes", 30_000));
     let bootstrap = cluster.bootstrap();
     create_topic(&bootstrap, TOPIC, 1, 3);
     let (producer, mut values, until) = (producer(&bootstrap), Vec::new(), Instant::now() + PATIENCE);

@@ -78,7 +78,7 @@ impl Config {
             wal_block_bytes: from.size("thalweg.wal.block.bytes")?,
             wal_dir: from.optional_file("thalweg.wal.dir")?,
             probe_file: from.optional_file("thalweg.probe.file")?,
-            segment_direct_min_bytes: from.positive("thalweg.segment.direct.min.bytes")?,
+            segment_direct_min_bytes: from.optional_size("thalweg.segment.direct.min.bytes")?,
             segment_flush_bytes: from.size("thalweg.segment.flush.bytes")?,
             read_ahead_bytes: from.size("thalweg.read.ahead.bytes")?,
             log_dirs: from.log_dirs()?,

@@ -57,6 +57,7 @@ pub(crate) async fn write_direct(log: &LogRef, wal: &Wal) -> Result<Option<Writt
     plan.records.drain(..).for_each(|record| _ = wal.append(&record));
     let (sequence, last) = (wal.last_required(), log.borrow().last_index());
     log.borrow_mut().unlogged.begin_run(last, sequence);
+    wal.hurry();
     wal.flush();
 
     write_staged(log, FileKind::Log, &file, &mut plan.staged).await?;

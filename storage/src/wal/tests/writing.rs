@@ -54,7 +54,7 @@ fn records_gather_while_all_slots_are_taken() {
 fn records_within_the_interval_share_the_next_write() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     // On the simulated disk no time passes.
-    let config = WalConfig { write_interval: Duration::from_millis(1), ..config() };
+    let config = WalConfig { write_interval: Some(Duration::from_millis(1)), ..config() };
     let (wal, _) = start(&mut pool, &disk, config, 0).unwrap();
     pool.run_until_stalled();
     let before = disk.writes().0;

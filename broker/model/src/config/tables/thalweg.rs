@@ -105,9 +105,9 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Maximum number of in-flight writes to a core's write-ahead log. If unset, the best value measured by \
          `thalweg-bench probe` (see `thalweg.probe.file`), or 4."
     "thalweg.wal.write.interval.us": Int = Unset, Between(0, 100_000), Medium, ReadOnly, Used;
-        "Minimum time between the starts of two writes to a core's write-ahead log. Records that arrive in \
-         between share the next write. If unset or 0, no write waits. About 1000 saves device writes and CPU time under \
-         many small requests, and adds more than half of that to their latency."
+        "Minimum time between the starts of two writes to a core's write-ahead log. Records that arrive in between \
+         share the next write. With 0, no write waits. If unset, writes wait only under many small requests, and \
+         only on a drive that flushes its cache for each durable write."
     "thalweg.wal.block.bytes": Int = Is("1048576"), Between(65_536, 16_777_216), Medium, ReadOnly, Used;
         "Largest single write to a core's write-ahead log."
     "thalweg.probe.file": String = Unset, Any, Low, ReadOnly, Used;
@@ -117,9 +117,10 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.segment.flush.bytes": Int = Is("1048576"), Between(4_096, 67_108_864), Medium, ReadOnly, Used;
         "Bytes that a partition buffers in memory before it writes them to its segment. They are already in the \
          write-ahead log, unless their topic has write caching."
-    "thalweg.segment.direct.min.bytes": Int = Is("30000"), AtLeast(0), Medium, ReadOnly, Used;
+    "thalweg.segment.direct.min.bytes": Int = Unset, AtLeast(0), Medium, ReadOnly, Used;
         "A partition's pending batches are written once, directly to their segment, if they have this size \
-         together. The write-ahead log gets references. 0 sends every batch through the write-ahead log."
+         together. The write-ahead log gets references. 0 sends every batch through the write-ahead log. If unset, \
+         it is 256 KiB while the drive has headroom, and 30000 as the drive fills."
     "thalweg.read.cache.bytes": Long = Unset, AtLeast(0), High, ReadOnly, Used;
         "Size of the cache for segment data read by lagging consumers, across all cores and in addition to \
          `thalweg.memory.bytes`. Its unused part keeps recently written records. Reads use direct I/O and bypass \
