@@ -90,6 +90,22 @@ pub(crate) async fn roles(source: &impl SourceCluster, link: &Link, with_ends: b
     }
 }
 
+/// Like [`roles`], from a broker that has just caught up with its cluster. One that is cut off fails, instead of
+/// reporting the roles of an earlier time. Later requests to the same broker see no older metadata either.
+pub(crate) async fn current_roles(source: &impl SourceCluster, link: &Link) -> Result<Option<Roles>> {
+    if !link.is_thalweg {
+        return Ok(None);
+    }
+    // An announcement passes the source's controller, also if it names no topic.
+    match source.ask(RemoteRequest::Announce { topics: Vec::new() }).await {
+        Ok(LinkReply::Roles(roles)) => Ok(Some(roles)),
+        Ok(LinkReply::Unsupported) => roles(source, link, false).await,
+        Ok(_) => Err(Error::unexpected_reply()),
+        Err(error) if is_forbidden(&error) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 /// The entries that a source which has taken over from this cluster got from it. Their removals there must travel back.
 pub(crate) async fn copied_entries(
     site: &impl Site,

@@ -199,3 +199,28 @@ fn a_node_with_more_cores_copies_on_more_threads() {
     let producer = west.producer(&[]);
     (0..8).for_each(|partition| assert_eq!(send(&producer, "orders", partition, "west"), Ok(2)));
 }
+
+#[test]
+fn the_positions_of_many_groups_share_their_requests() {
+    const GROUPS: u64 = 200;
+    let ((source, east), (_west, west)) = (one(), one());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..3));
+    let groups: Vec<_> = (0..GROUPS).map(|number| format!("group-{number}")).collect();
+    let file = source.dir().join("offsets.csv");
+    std::fs::write(&file, groups.iter().map(|group| format!("{group},orders,0,2\n")).collect::<String>()).unwrap();
+    eventually(|| {
+        east.try_run(&format!("group reset-offsets {} --from-file {} --execute", groups.join(" "), file.display()))
+    });
+    west.mirror(&east);
+    west.await_equal(&east, "orders", 0);
+
+    // The link's own requests go on meanwhile, so the cheapest of several plans counts.
+    let requests_of_a_plan = |_| {
+        let before = source.metric("thalweg_requests_total");
+        west.run("link promote east --dry-run");
+        source.metric("thalweg_requests_total") - before
+    };
+    let least = (0..5).map(requests_of_a_plan).min().unwrap();
+    assert!(least < GROUPS, "{least} requests");
+}

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use thalweg_testkit::{Broker, eventually, have, operate, scratch_dir, try_operate};
+use thalweg_testkit::{Broker, await_mention, eventually, have, operate, scratch_dir, try_operate};
 
-use crate::hosts::on_two_sites;
+use crate::hosts::{Hosts, on_two_sites};
 use crate::jvm::{Jars, Jvm};
 use crate::suite::{self, Expected};
 use crate::toolchain::{JAVA, MAVEN, maven};
@@ -77,32 +77,54 @@ fn a_word_count_is_exact_through_a_failover_and_a_failback() {
 fn a_broker_that_is_cut_off_neither_hides_its_site_nor_keeps_the_fence_from_it() {
     on_two_sites(|hosts| {
         let [cut_off, east, west] = [1, 2, 4].map(|host| hosts.node(host).bootstrap().to_owned());
-        let status_says = |text: &str| {
-            eventually(|| {
-                try_operate(&west, "link status").and_then(|said| if said.contains(text) { Ok(()) } else { Err(said) })
-            });
-        };
         operate(&east, "topic create orders sole -r 3");
         for (topic, replicas) in [("orders", "2,3,1"), ("sole", "1")] {
             operate(&east, &format!("reassign start --topic {topic} --replicas {replicas}"));
         }
         operate(&west, &format!("link create east --from {cut_off} --topics .*"));
-        status_says("cut from");
+        await_mention(&west, "link status", "cut from");
 
-        hosts.deafen(1, &[2, 3]);
-        [2, 3].into_iter().for_each(|host| hosts.deafen(host, &[1]));
-        eventually(|| {
-            (hosts.node(1).metric("thalweg_peer_up") == 0).then_some(()).ok_or("node 1 sees peers".to_owned())
-        });
+        cut_off_first(&hosts);
         let refusal = try_operate(&west, "link failover east --topics orders --force").unwrap_err();
         assert!(refusal.contains("live-source"), "{refusal}");
 
         operate(&west, "link failover east --force --accept live-source");
-        status_says("a leader of its `sole` has not confirmed the fence");
-        assert!(operate(&east, "topic describe orders").contains("fenced"));
+        await_mention(&west, "link status", "a leader of its `sole` has not confirmed the fence");
+        let unfenced = || hosts.nodes[3..].iter().map(|node| node.admin_get("/metrics").unwrap().1).collect::<String>();
+        let is_one_left = |page: String| page.contains("thalweg_link_unfenced_topics{link=\"east\"} 1");
+        eventually(|| is_one_left(unfenced()).then_some(()).ok_or("`orders` is not fenced".to_owned()));
 
         hosts.heal();
-        let is_settled = |said: String| if said.contains("is not fenced") { Err(said) } else { Ok(()) };
-        eventually(|| try_operate(&west, "link status").and_then(is_settled));
+        await_fence(&west);
     });
+}
+
+#[test]
+fn a_fence_that_only_a_cut_off_broker_still_has_is_not_believed() {
+    on_two_sites(|hosts| {
+        let [cut_off, east, west] = [1, 2, 4].map(|host| hosts.node(host).bootstrap().to_owned());
+        operate(&east, "topic create orders -r 3");
+        operate(&west, &format!("link create east --from {east},{cut_off} --topics orders"));
+        await_mention(&west, "link status", "cut from");
+        operate(&west, "link failover east --accept live-source");
+        await_fence(&west);
+
+        cut_off_first(&hosts);
+        eventually(|| try_operate(&west, "link follow east --force"));
+        [2, 3].into_iter().for_each(|host| hosts.deafen(host, &[4, 5, 6]));
+        let refusal = try_operate(&west, "link failover east --force").unwrap_err();
+        assert!(refusal.contains("cut off from its controller"), "{refusal}");
+    });
+}
+
+/// Host 1 loses the other nodes of its site. Clients and the other site still reach it.
+fn cut_off_first(hosts: &Hosts) {
+    hosts.deafen(1, &[2, 3]);
+    [2, 3].into_iter().for_each(|host| hosts.deafen(host, &[1]));
+    eventually(|| (hosts.node(1).metric("thalweg_peer_up") == 0).then_some(()).ok_or("node 1 sees peers".to_owned()));
+}
+
+fn await_fence(standby: &str) {
+    let is_settled = |said: String| if said.contains("is not fenced") { Err(said) } else { Ok(()) };
+    eventually(|| try_operate(standby, "link status").and_then(is_settled));
 }

@@ -78,11 +78,13 @@ struct Progress {
 }
 
 async fn attempt<S: Site>(site: &S, source: S::Source, link: &Link) -> Result<Progress> {
-    let roles = remote::roles(&source, link, false).await?.unwrap_or_default();
-
-    // An operator may have undone the failover meanwhile, and a deposed leader would not know.
+    // A verdict on an owed fence is final, so it needs the current metadata of both sites.
     let is_owed = unfenced(&site.image(), link).iter().any(|topic| topic.left.fence != SourceFence::Withheld);
+    let roles =
+        if is_owed { remote::current_roles(&source, link).await } else { remote::roles(&source, link, false).await };
+    let roles = roles?.unwrap_or_default();
     if is_owed {
+        // An operator may have undone the failover meanwhile, and a deposed leader would not know.
         site.submit(vec![Command::nothing()]).await?;
     }
     let image = site.image();

@@ -48,7 +48,7 @@ pub(super) async fn fail_back(
     let of_old_site = |error| Error::Unavailable(format!("the old site at {}: {error}", link.spec.from));
     level::check_source(&source, &link).await.map_err(of_old_site)?;
 
-    let roles = remote::roles(&source, &link, false).await.map_err(of_old_site)?;
+    let roles = remote::current_roles(&source, &link).await.map_err(of_old_site)?;
 
     // A repetition is harmless only while the old site still follows.
     if link.state == LinkState::Turned {

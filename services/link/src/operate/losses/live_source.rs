@@ -1,5 +1,6 @@
 //! The source that a failover would fence, or leave as a second writer, although it serves.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
@@ -43,13 +44,16 @@ pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, leaving
         return LiveSource::default();
     }
 
-    let mut refusal = None;
-    let ask = async |source| look(site, &source, link, leaving).await;
+    let has_answered = Cell::new(false);
+    let ask = async |source| examine(site, &source, link, leaving, &has_answered).await;
     let mut answers: FuturesUnordered<_> = remote::each_address(site, link).map(ask).collect();
+    let mut refusal = None;
+    let mut unproven = None;
     let search = async {
         while let Some(answer) = answers.next().await {
             match answer {
-                Ok(found) => return Some(found),
+                Ok(Answer::Final(found)) => return Some(found),
+                Ok(Answer::Unproven(found)) => unproven = Some(found),
                 Err(error) if remote::may_serve(&error) => refusal = Some(error),
                 Err(_) => {}
             }
@@ -57,12 +61,14 @@ pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, leaving
         None
     };
     let outcome = unless(site.sleep(LIVE_SOURCE_PATIENCE), search).await;
+    let has_timed_out = outcome.is_none();
 
-    let reason = match (outcome, refusal) {
-        (Some(Some(found)), _) => return found,
-        (_, Some(error)) => error.to_string(),
-        (None, None) if has_just_answered(site, link).await => "it is slow".to_owned(),
-        (_, None) => return LiveSource::default(),
+    let reason = match (outcome.flatten().or(unproven), refusal) {
+        (Some(found), _) => return found,
+        (None, Some(error)) => error.to_string(),
+        (None, None) if has_answered.get() => "a broker answers, but is cut off from its controller".to_owned(),
+        (None, None) if has_timed_out && has_just_answered(site, link).await => "it is slow".to_owned(),
+        (None, None) => return LiveSource::default(),
     };
     let detail = format!("it may serve, and does not tell: {reason}; {WAYS_OUT}");
     LiveSource { losses: vec![Loss::new(LossKind::LiveSource, "the source", detail)], roles: None }
@@ -74,16 +80,44 @@ async fn has_just_answered(site: &impl Site, link: &Arc<Link>) -> bool {
     silent_ms.is_some_and(|silent_ms| u128::from(silent_ms) < LIVE_SOURCE_PATIENCE.as_millis())
 }
 
+/// One broker's word.
+enum Answer {
+    Final(LiveSource),
+    /// It serves nothing, but cannot show that its metadata is current. Another broker may know better.
+    Unproven(LiveSource),
+}
+
+async fn examine(
+    site: &impl Site,
+    source: &impl SourceCluster,
+    link: &Link,
+    leaving: &[LeavingTopic<'_>],
+    has_answered: &Cell<bool>,
+) -> Result<Answer> {
+    // If the source answers at all, a topic counts as served unless its role says otherwise.
+    let roles = async { remote::roles(source, link, false).await.unwrap_or_default() };
+    let found = look(site, source, link, leaving, roles).await?;
+    has_answered.set(true);
+    if !found.losses.is_empty() {
+        return Ok(Answer::Final(found));
+    }
+
+    match remote::current_roles(source, link).await? {
+        Some(roles) => look(site, source, link, leaving, async { Some(roles) }).await.map(Answer::Final),
+        None => Ok(Answer::Unproven(found)),
+    }
+}
+
 async fn look(
     site: &impl Site,
     source: &impl SourceCluster,
     link: &Link,
     leaving: &[LeavingTopic<'_>],
+    roles: impl Future<Output = Option<Roles>>,
 ) -> Result<LiveSource> {
     let names: Vec<&str> = leaving.iter().map(|topic| link.source_name(topic.name)).collect();
     let topics = source.topics(Some(&names)).await?;
-    // The source has answered, so a topic counts as served unless its role says otherwise.
-    let roles = remote::roles(source, link, false).await.unwrap_or_default();
+    let roles = roles.await;
     let own_cluster = site.cluster_id();
 
     let mut losses = Vec::new();
