@@ -15,9 +15,9 @@ use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestParti
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::share_fetch_request as share;
 use thalweg_protocol::messages::{
-    AlterShareGroupOffsetsRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest, DescribeShareGroupOffsetsRequest,
-    FetchRequest, GroupId, JoinGroupRequest, LeaveGroupRequest, MetadataRequest, OffsetCommitRequest, ProduceRequest,
-    ShareFetchRequest, TopicName, TransactionalId,
+    AlterShareGroupOffsetsRequest, ConsumerGroupHeartbeatRequest, CreateAclsRequest, DeleteGroupsRequest,
+    DescribeShareGroupOffsetsRequest, FetchRequest, GroupId, JoinGroupRequest, LeaveGroupRequest, MetadataRequest,
+    OffsetCommitRequest, ProduceRequest, ShareFetchRequest, TopicName, TransactionalId,
 };
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
@@ -277,22 +277,37 @@ fn sessions_and_requests_that_wait() {
 }
 
 /// Every node has all of them in memory: there are only so many.
-#[test]
-fn descriptions_of_a_share_group_with_a_long_id() {
-    let mut small = Small::start();
-    let id = "g".repeat(32_000);
-    create_topic(small.broker.bootstrap(), "wide", 100);
-    coordinator(small.broker.bootstrap(), &id);
+/// Gives the group state in each partition of a new topic.
+fn create_share_group(small: &mut Small, id: &str, partitions: i32) {
+    create_topic(small.broker.bootstrap(), "wide", partitions);
+    coordinator(small.broker.bootstrap(), id);
 
     let partition = |index| alter::AlterShareGroupOffsetsRequestPartition::default().with_partition_index(index);
     let topic = alter::AlterShareGroupOffsetsRequestTopic::default().with_topic_name(TopicName(string("wide")));
-    let topics = vec![topic.with_partitions((0..100).map(partition).collect())];
-    let reset = AlterShareGroupOffsetsRequest::default().with_group_id(group(&id)).with_topics(topics);
+    let topics = vec![topic.with_partitions((0..partitions).map(partition).collect())];
+    let reset = AlterShareGroupOffsetsRequest::default().with_group_id(group(id)).with_topics(topics);
     let deadline = Instant::now() + PATIENCE;
     while small.client.ask(0, &reset).error_code != 0 {
         assert!(Instant::now() < deadline, "the group cannot be reset");
         std::thread::sleep(Duration::from_millis(20));
     }
+}
+
+#[test]
+fn a_large_share_group_is_deleted_once_however_often_it_is_named() {
+    let mut small = Small::start();
+    create_share_group(&mut small, "workers", 300);
+    let delete = DeleteGroupsRequest::default().with_groups_names(vec![group("workers"); 5000]);
+    let results = small.client.ask(2, &delete).results;
+    assert_eq!(results.iter().map(|result| result.error_code).collect::<Vec<_>>(), [0]);
+    small.is_well();
+}
+
+#[test]
+fn descriptions_of_a_share_group_with_a_long_id() {
+    let mut small = Small::start();
+    let id = "g".repeat(32_000);
+    create_share_group(&mut small, &id, 100);
 
     let asked = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(group(&id)).with_topics(None);
     let describe = DescribeShareGroupOffsetsRequest::default().with_groups(vec![asked]);

@@ -166,15 +166,10 @@ impl GroupShard {
         self.cx.check_memory(held_bytes, more_bytes, ErrorCode::GroupMaxSizeReached)
     }
 
-    /// Like [`Self::check_memory`], for a draft. `assigned` is the size of its assignment, if it has a new one.
-    pub(crate) fn reserve_memory(
-        &mut self,
-        id: &str,
-        more_bytes: usize,
-        assigned: Option<Size>,
-    ) -> Result<(), ErrorCode> {
+    /// Like [`Self::check_memory`], for a draft. `assigned` is the size of its assignment.
+    pub(crate) fn reserve_memory(&mut self, id: &str, more_bytes: usize, assigned: Size) -> Result<(), ErrorCode> {
         let reserved_bytes = self.group(id).map_or(0, |group| group.weight.assigned_bytes);
-        let grown_bytes = assigned.map_or(0, |assigned| assigned.bytes.saturating_sub(reserved_bytes));
+        let grown_bytes = assigned.bytes.saturating_sub(reserved_bytes);
         self.check_memory(id, more_bytes + grown_bytes)?;
         if let (Some(group), _) = self.group_and_context(id) {
             group.weight.assigned_bytes += grown_bytes;

@@ -38,9 +38,7 @@ impl Kind for GroupShard {
     }
 
     fn note_loaded(core: &Core, hosted: &Rc<Hosted<Self>>) {
-        if hosted.shard.borrow().has_orphans() {
-            thalweg_reactor::spawn(core.clone().watch_orphans(Rc::clone(hosted))).detach();
-        }
+        core.check_orphans(hosted);
     }
 
     fn run(core: &Core, hosted: &Rc<Hosted<Self>>, errand: Errand) {
@@ -72,6 +70,7 @@ impl Core {
         for hosted in self.coordination.groups.all() {
             hosted.shard.borrow_mut().set_image(Arc::clone(image));
             drive::show_forks(self, &hosted, image);
+            self.check_orphans(&hosted);
         }
     }
 
@@ -82,13 +81,18 @@ impl Core {
         self.notify_shards(OFFSETS_TOPIC, move |shard: &mut GroupShard, now| shard.topic_deleted(&name, id, now));
     }
 
-    /// Deletes the shard's orphaned offsets when new topics take their names, until it has none or is unloaded.
-    async fn watch_orphans(self, hosted: Rc<Hosted<GroupShard>>) {
+    /// Deletes the shard's orphaned offsets whose names new topics have taken.
+    fn check_orphans(&self, hosted: &Rc<Hosted<GroupShard>>) {
+        if hosted.shard.borrow_mut().begin_deleting_orphans() {
+            thalweg_reactor::spawn(self.clone().delete_orphans(Rc::clone(hosted))).detach();
+        }
+    }
+
+    async fn delete_orphans(self, hosted: Rc<Hosted<GroupShard>>) {
         let mut is_current = false;
-        while hosted.shard.borrow().has_orphans() {
-            let is_due = hosted.shard.borrow().has_any_displaced_offsets();
-            is_current = is_current || is_due && self.make_image_current().await.is_ok();
-            if is_due && is_current {
+        while !hosted.shard.borrow_mut().end_deleting_orphans() {
+            is_current = is_current || self.make_image_current().await.is_ok();
+            if is_current {
                 hosted.shard.borrow_mut().set_image(self.image());
                 let effects = hosted.shard.borrow_mut().delete_displaced_offsets(self.now());
                 self.act_on(&hosted, effects);

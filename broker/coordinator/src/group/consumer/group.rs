@@ -56,6 +56,8 @@ pub(crate) struct ConsumerGroup {
     pub(super) matched: OrdMap<StrBytes, usize>,
     /// The owner of each partition, including partitions pending revocation.
     owners: HashMap<(Uuid, i32), StrBytes>,
+    /// The sum of all members' partitions, including those pending revocation.
+    pub(super) held_partitions: usize,
     /// The topics version at which [`GroupEpoch::metadata_hash`] was last computed. Not persisted.
     pub(crate) checked_version: u64,
     /// Share groups only.
@@ -193,6 +195,7 @@ impl ConsumerGroup {
             self.disown(old);
         }
         for partition in member.holds() {
+            self.held_partitions += 1;
             self.owners.insert(partition, member.id.clone());
         }
         self.members.insert(member.id.clone(), Rc::new(member));
@@ -207,6 +210,7 @@ impl ConsumerGroup {
     /// A partition may already have another owner. In a compacted log, its assignment can precede its revocation.
     fn disown(&mut self, member: &Member) {
         for partition in member.holds() {
+            self.held_partitions -= 1;
             if self.owners.get(&partition) == Some(&member.id) {
                 self.owners.remove(&partition);
             }

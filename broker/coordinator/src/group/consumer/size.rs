@@ -52,12 +52,12 @@ impl Modern {
 }
 
 impl Draft {
-    /// `None` unless the draft writes an assignment.
-    pub(crate) fn new_assigned_size(&self) -> Option<Size> {
+    /// The part of the assignment's size that the draft may have raised.
+    pub(crate) fn new_assigned_size(&self) -> Size {
         let assigns = |record: &ConsumerRecord| {
             matches!(record, ConsumerRecord::Target(_, Some(_)) | ConsumerRecord::Kept(Some(_)))
         };
-        self.records.iter().any(assigns).then(|| self.group.assigned_size())
+        if self.records.iter().any(assigns) { self.group.assigned_size() } else { self.group.held_size() }
     }
 }
 
@@ -77,7 +77,13 @@ impl ConsumerGroup {
             bytes: KEPT_TOPIC_BYTES + topic.name.len() + KEPT_PARTITION_BYTES * topic.partitions.len(),
             parts: 1,
         });
-        targets.chain(kept).sum()
+        let targets: Size = targets.sum();
+        Size { bytes: targets.bytes.max(self.held_size().bytes), ..targets } + kept.sum()
+    }
+
+    /// Members that do not give their partitions up can hold those of many earlier targets.
+    const fn held_size(&self) -> Size {
+        Size { bytes: self.held_partitions * ASSIGNED_PARTITION_BYTES, parts: 0 }
     }
 
     /// The size of a regular expression and its matching topics.

@@ -16,11 +16,14 @@ use crate::group::shard::GroupShard;
 
 /// The names and ids of the topics that had offsets when the shard loaded, and that its image lacked.
 #[derive(Debug, Default)]
-pub(crate) struct Orphans(BTreeSet<(StrBytes, Uuid)>);
+pub(crate) struct Orphans {
+    topics: BTreeSet<(StrBytes, Uuid)>,
+    are_being_deleted: bool,
+}
 
 impl Orphans {
     fn displaced<'a>(&'a self, cluster: &'a Cluster) -> impl Iterator<Item = &'a (StrBytes, Uuid)> {
-        self.0.iter().filter(|(name, id)| cluster.topic(name).is_some_and(|topic| topic.id != *id))
+        self.topics.iter().filter(|(name, id)| cluster.topic(name).is_some_and(|topic| topic.id != *id))
     }
 }
 
@@ -33,11 +36,14 @@ impl Group {
 
 impl GroupShard {
     pub(crate) fn find_orphans(&mut self) {
-        for (name, partitions) in self.groups.values().flat_map(|group| group.offsets.iter()) {
-            let present = self.cx.cluster.topic(name).map(|topic| topic.id);
-            let ids = partitions.values().map(|offset| offset.topic_id);
-            let unknown = ids.filter(|id| !id.is_nil() && Some(*id) != present);
-            self.orphans.0.extend(unknown.map(|id| (name.clone(), id)));
+        for group in self.groups.values() {
+            let stored = group.offsets.iter();
+            let stored = stored.flat_map(|(name, offsets)| offsets.values().map(move |offset| (name, offset.topic_id)));
+            for (name, id) in stored.chain(group.pending.topics()) {
+                if !id.is_nil() && self.cx.cluster.topic(name).is_none_or(|topic| topic.id != id) {
+                    self.orphans.topics.insert((name.clone(), id));
+                }
+            }
         }
     }
 
@@ -46,19 +52,22 @@ impl GroupShard {
         self.orphans.displaced(&self.cx.cluster).any(|topic| group.partitions_of(topic).next().is_some())
     }
 
-    /// False once the shard is unloaded.
-    #[must_use]
-    pub fn has_orphans(&self) -> bool {
-        !self.orphans.0.is_empty() && self.phase.check_serving().is_ok()
+    /// Whether the caller must now repeat [`Self::delete_displaced_offsets`]. One caller does so at a time.
+    pub fn begin_deleting_orphans(&mut self) -> bool {
+        self.has_any_displaced_offsets() && !std::mem::replace(&mut self.orphans.are_being_deleted, true)
     }
 
-    /// Whether [`Self::delete_displaced_offsets`] has work.
-    #[must_use]
-    pub fn has_any_displaced_offsets(&self) -> bool {
-        self.orphans.displaced(&self.cx.cluster).next().is_some()
+    /// Returns false while there is more work.
+    pub fn end_deleting_orphans(&mut self) -> bool {
+        self.orphans.are_being_deleted = self.has_any_displaced_offsets();
+        !self.orphans.are_being_deleted
     }
 
-    /// The image must have been current at some time after the shard had loaded. Repeat it until there is no more work.
+    fn has_any_displaced_offsets(&self) -> bool {
+        self.phase.check_serving().is_ok() && self.orphans.displaced(&self.cx.cluster).next().is_some()
+    }
+
+    /// The image must have been current at some time after the shard had loaded.
     pub fn delete_displaced_offsets(&mut self, now: Now) -> Vec<Effect> {
         self.begin(now);
         let displaced: Vec<_> = self.orphans.displaced(&self.cx.cluster).cloned().collect();
@@ -66,13 +75,14 @@ impl GroupShard {
             let mut is_gone = true;
             for group in self.groups.values_mut() {
                 let mut keys: Vec<_> = group.partitions_of(topic).map(|index| (topic.0.clone(), index)).collect();
-                is_gone &= keys.is_empty();
+                // An open transaction may still store its offset.
+                is_gone &= keys.is_empty() && group.pending.topics().all(|(_, id)| id != topic.1);
                 // A write in flight replaces the offset anyway.
                 keys.retain(|key| !group.offsets_in_flight.contains_key(key));
                 group.write_tombstones(keys, &mut self.cx);
             }
             if is_gone {
-                self.orphans.0.remove(topic);
+                self.orphans.topics.remove(topic);
             }
         }
         self.finish()

@@ -63,6 +63,11 @@ impl PendingOffsets {
         self.by_producer.values().flat_map(BTreeMap::keys)
     }
 
+    /// The name and id of each offset's topic.
+    pub(crate) fn topics(&self) -> impl Iterator<Item = (&StrBytes, uuid::Uuid)> {
+        self.by_producer.values().flatten().map(|((name, _), (offset, _))| (name, offset.topic_id))
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.by_producer.values().map(BTreeMap::len).sum()
     }

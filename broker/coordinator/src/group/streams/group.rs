@@ -50,6 +50,8 @@ pub(crate) struct StreamsGroup {
     static_members: OrdMap<StrBytes, StrBytes>,
     /// Each member's target assignment.
     pub(crate) target: OrdMap<StrBytes, Rc<TaskSet>>,
+    /// The sum of all members' tasks, including those pending revocation.
+    pub(super) held_tasks: usize,
     pub(crate) topology: Option<Rc<Topology>>,
     pub(crate) soft: Soft,
 }
@@ -169,7 +171,7 @@ impl StreamsGroup {
             StreamsRecord::Member(id, Some(metadata)) => self.set_metadata(id, metadata),
             StreamsRecord::Member(id, None) => {
                 self.release_instance(id);
-                self.members.remove(id);
+                self.held_tasks -= self.members.remove(id).map_or(0, |member| member.current.task_count());
             }
             StreamsRecord::Current(id, Some(current)) => self.set_current(id, current.clone()),
             // In a compacted log the member itself may be gone already.
@@ -201,6 +203,8 @@ impl StreamsGroup {
 
     fn set_current(&mut self, id: &StrBytes, current: CurrentTasks) {
         let metadata = self.member(id).map(|member| Rc::clone(&member.metadata)).unwrap_or_default();
-        self.members.insert(id.clone(), Rc::new(Member { id: id.clone(), metadata, current }));
+        self.held_tasks += current.task_count();
+        let before = self.members.insert(id.clone(), Rc::new(Member { id: id.clone(), metadata, current }));
+        self.held_tasks -= before.map_or(0, |member| member.current.task_count());
     }
 }

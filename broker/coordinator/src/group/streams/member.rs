@@ -65,6 +65,16 @@ pub(crate) struct CurrentTasks {
     pub(crate) revoking: GivenTasks,
 }
 
+impl CurrentTasks {
+    pub(crate) fn task_count(&self) -> usize {
+        let count = |given: &GivenTasks| {
+            let passive = given.standby.values().chain(given.warmup.values()).map(|tasks| tasks.len());
+            given.active.values().map(|tasks| tasks.len()).chain(passive).sum::<usize>()
+        };
+        count(&self.assigned) + count(&self.revoking)
+    }
+}
+
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) id: StrBytes,

@@ -34,10 +34,10 @@ impl Versions {
 }
 
 impl Draft {
-    /// `None` unless the draft writes an assignment.
-    pub(crate) fn new_assigned_size(&self) -> Option<Size> {
+    /// The part of the assignment's size that the draft may have raised.
+    pub(crate) fn new_assigned_size(&self) -> Size {
         let assigns = self.records.iter().any(|record| matches!(record, StreamsRecord::Target(_, Some(_))));
-        assigns.then(|| self.group.assigned_size())
+        if assigns { self.group.assigned_size() } else { self.group.held_size() }
     }
 }
 
@@ -50,7 +50,13 @@ impl StreamsGroup {
     }
 
     fn assigned_size(&self) -> Size {
-        self.target.values().map(|target| size_of_tasks(target)).sum()
+        let targets: Size = self.target.values().map(|target| size_of_tasks(target)).sum();
+        Size { bytes: targets.bytes.max(self.held_size().bytes), ..targets }
+    }
+
+    /// Members that do not give their tasks up can hold those of many earlier targets.
+    const fn held_size(&self) -> Size {
+        Size { bytes: self.held_tasks * ASSIGNED_TASK_BYTES, parts: 0 }
     }
 
     /// The bytes that one member's requests can add: its metadata, its task offsets and the topology.

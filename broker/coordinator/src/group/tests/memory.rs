@@ -155,3 +155,17 @@ fn a_share_groups_partitions_count_after_its_members_have_left() {
     limited.tell("share-beat member=A epoch=-1");
     assert!((7_000..15_000).contains(&limited.used_bytes()), "{}", limited.used_bytes());
 }
+
+#[test]
+fn partitions_count_until_they_are_given_up() {
+    let mut limited = Limited::new();
+    limited.tell(&format!("topics {}", (0..10).map(|number| format!("t{number}=100")).collect::<Vec<_>>().join(" ")));
+    let mut holders = 0..10;
+    let refused = holders.find(|number| {
+        let joined = limited.tell(&format!("beat member=A{number} topics=t{number}"));
+        let epoch = joined.split("epoch=").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or("0");
+        limited.tell(&format!("beat member=A{number} epoch={epoch} topics=none"));
+        joined.contains("GROUP_MAX_SIZE_REACHED")
+    });
+    assert_eq!(refused, Some(3));
+}

@@ -37,7 +37,7 @@ pub(crate) async fn handle(
     let find = |name: &TopicName| {
         context.check_topic(Operation::Read, name)?;
         let stored = stored.as_ref().map_err(|code| *code)?;
-        let found = image.topic(name.0.as_str()).and_then(|topic| stored.get_key_value(&topic.id));
+        let found = image.topic(name.0.as_str()).and_then(|topic| stored.by_topic.get_key_value(&topic.id));
         let (id, partitions) = found.ok_or(ErrorCode::UnknownTopicOrPartition)?;
         wanted.insert(*id, partitions);
         Ok(*id)

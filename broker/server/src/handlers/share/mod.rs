@@ -44,6 +44,7 @@ use crate::clients::ConnectionName;
 use crate::clients::share_sessions::{Member, TopicIndex};
 use crate::coordination::share_queries::locate;
 use crate::cores::Core;
+use crate::cores::large_memory::{Reserve, Share};
 use crate::creation;
 use crate::request::Context;
 
@@ -260,23 +261,40 @@ where
 
 /// A deletion's memory for one partition: its state, its place in several lists, and the proof of its leader.
 const STORED_PARTITION_BYTES: usize = 512;
+/// A larger group's state is collected again, once its memory is paid for.
+const USUAL_PARTITIONS: usize = 256;
 
-type StoredPartitions = BTreeMap<uuid::Uuid, Vec<TopicIndex>>;
+/// The partitions for which a group has state.
+struct StoredPartitions {
+    by_topic: BTreeMap<uuid::Uuid, Vec<TopicIndex>>,
+    _memory: Share,
+}
 
-/// The partitions for which a group has state, by topic.
 async fn stored_partitions(context: &Context, group: &StrBytes) -> Result<StoredPartitions, ErrorCode> {
-    context.allowance().check()?;
-    let states = context.core.with_share_coordinators(context.core.share_states(group)).await?;
-    context.allowance().pay(states.len() * STORED_PARTITION_BYTES)?;
-    context.core.image_with(states.iter().map(|(name, ..)| (name.topic, name.partition))).await?;
-    let mut stored = StoredPartitions::new();
-    stepwise::map(states, |(name, ..)| stored.entry(name.topic).or_default().push((name.topic, name.partition))).await;
-    Ok(stored)
+    let (core, large) = (&context.core, &context.core.shared.large_memory);
+    let mut paid_bytes = USUAL_PARTITIONS * STORED_PARTITION_BYTES;
+    let (states, memory) = loop {
+        let memory = large.take_response(Reserve::Medium, paid_bytes).await;
+        let states = core.with_share_coordinators(core.share_states(group)).await?;
+        let needed_bytes = (states.len() * STORED_PARTITION_BYTES).min(large.one_max_bytes);
+        if needed_bytes <= paid_bytes {
+            break (states, memory);
+        }
+        // The states are dropped during the wait.
+        paid_bytes = needed_bytes;
+    };
+
+    core.image_with(states.iter().map(|(name, ..)| (name.topic, name.partition))).await?;
+    let mut by_topic = BTreeMap::<_, Vec<_>>::new();
+    stepwise::map(states, |(name, ..)| by_topic.entry(name.topic).or_default().push((name.topic, name.partition)))
+        .await;
+    Ok(StoredPartitions { by_topic, _memory: memory })
 }
 
 /// Deletes all share state of a group.
 pub async fn forget_group(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
-    let partitions: Vec<TopicIndex> = stored_partitions(context, group).await?.into_values().flatten().collect();
+    let stored = stored_partitions(context, group).await?;
+    let partitions: Vec<TopicIndex> = stored.by_topic.values().flatten().copied().collect();
     context.core.with_share_coordinators(forget(context, group, None, &partitions)).await
 }
 
