@@ -70,3 +70,18 @@ fn a_share_group_accepts_each_record_once() {
     run("run --size 100 --warmup 0 --duration 120");
     assert_eq!(run("shares")["records"], 5000);
 }
+
+#[test]
+fn consumers_commit_what_they_have_read() {
+    let broker = Broker::start(small_files());
+    let line = "run --topic orders --partitions 2 --rate 200 --warmup 0 --duration 1 --tail 2 --commit true";
+    let arguments: Vec<&str> =
+        line.split(' ').chain(["--json-values", "true", "--bootstrap", broker.bootstrap()]).collect();
+    let outcome = start(&arguments).wait();
+    assert_eq!(outcome.code, Some(0), "{outcome}");
+
+    let lag = thalweg_testkit::operate(broker.bootstrap(), "group lag thalweg-bench-orders-tail-0 --json");
+    let lag: serde_json::Value = serde_json::from_str(&lag).unwrap();
+    let partitions = lag["groups"][0]["partitions"].as_array().unwrap();
+    assert_eq!(partitions.iter().map(|partition| partition["committed"].as_u64().unwrap()).sum::<u64>(), 200);
+}
