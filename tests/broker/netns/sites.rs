@@ -107,7 +107,8 @@ fn a_fence_that_only_a_cut_off_broker_still_has_is_not_believed() {
         operate(&west, &format!("link create east --from {east},{cut_off} --topics orders"));
         await_mention(&west, "link status", "cut from");
         operate(&west, "link failover east --accept live-source");
-        await_fence(&west);
+        let has_fenced = |node: &Broker| node.log().contains("a link has fenced the old site");
+        eventually(|| hosts.nodes[3..].iter().any(has_fenced).then_some(()).ok_or("no fence".to_owned()));
 
         cut_off_first(&hosts);
         eventually(|| try_operate(&west, "link follow east --force"));

@@ -18,7 +18,7 @@ impl SimCore {
             entry.kind == EntryKind::Batch
                 && BatchHeader::parse(&entry.data).unwrap().base_offset < log.high_watermark()
         };
-        let uncommitted = log.entries_in_memory().filter(|entry| entry.index > log.commit_index());
+        let uncommitted = log.entries_in_memory().filter(|entry| entry.index > log.last_committed());
         let entries = uncommitted.filter(is_exposed).cloned().collect();
         let voters = self.replicas.raft.borrow().membership(group).unwrap().voters;
         self.observe(Observation::Exposed(

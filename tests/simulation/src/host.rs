@@ -245,6 +245,7 @@ impl ReplicaHost for SimCore {
         match event {
             Event::RoleChanged(role) => self.follow_role(group, role),
             Event::Applied { committed, .. } => self.note_applied(group, committed),
+            Event::CommittedEarly => self.note_committed_early(group),
             Event::NoticeChanged => drop(self.notices.borrow_mut().insert(group)),
             Event::Configured => {}
             Event::Closed => self.note_closed(group),
@@ -303,8 +304,9 @@ impl SimCore {
         self.drop_shards(group);
         let Some(log) = self.store.log(group) else { return };
         let log = log.borrow();
-        let uncommitted =
-            log.entries_in_memory().filter(|entry| entry.index > log.commit_index() && entry.kind == EntryKind::Batch);
+        let uncommitted = log
+            .entries_in_memory()
+            .filter(|entry| entry.index > log.last_committed() && entry.kind == EntryKind::Batch);
         let batches = uncommitted.map(|entry| entry.data.clone()).collect();
         self.observe(Observation::Closed(History::of(&log), log.committed_offset().0, batches));
     }
@@ -324,6 +326,17 @@ impl SimCore {
             if !entries.is_empty() && !log.descriptor().has_forgotten() {
                 self.observe(Observation::Unapplied(self.history_of(&log), entries));
             }
+        }
+    }
+
+    fn note_committed_early(&self, group: GroupId) {
+        let log = self.store.log(group).unwrap();
+        let early = log.borrow().commit_index().next()..=log.borrow().last_committed();
+        let entries: Vec<_> =
+            log.borrow().entries_in_memory().filter(|it| early.contains(&it.index)).cloned().collect();
+        if !entries.is_empty() {
+            self.observe(Observation::CommittedEarly);
+            self.note_applied(group, &entries);
         }
     }
 

@@ -37,7 +37,7 @@ impl SimCore {
         let (history, end) = (History::of(&log.borrow()), log.borrow().high_watermark());
         let last_stable = log.borrow().last_stable_offset().max(from);
         let start = ReadStart::new(&log.borrow(), from);
-        let commit = log.borrow().commit_index();
+        let commit = log.borrow().last_committed();
         let was_open = self.partition(history.group).is_some();
         let mut batches = Vec::new();
         for mut slice in read(log, from, end, size_max_bytes).await?.batches {

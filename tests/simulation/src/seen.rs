@@ -9,6 +9,8 @@ pub(super) enum Count {
     Acknowledged,
     /// Times that a leader served cached batches before their commit.
     Exposures,
+    /// Times that a leader acknowledged batches before its own write.
+    EarlyCommits,
     /// Cached batches that the crashes of a majority lost.
     LostCached,
     /// Partitions in which readers of an earlier history have resumed by their epochs.
@@ -105,8 +107,9 @@ pub(super) enum Count {
 }
 
 /// The least number of each event in 100 runs.
-const RATES_MIN: [(Count, usize); 41] = [
+const RATES_MIN: [(Count, usize); 42] = [
     (Count::Exposures, 200),
+    (Count::EarlyCommits, 100),
     (Count::LostCached, 1),
     (Count::Acknowledged, 2000),
     (Count::Crashes, 200),

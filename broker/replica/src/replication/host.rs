@@ -111,6 +111,8 @@ pub enum Event<'a> {
         committed: &'a [LogEntry],
         began_to_serve: bool,
     },
+    /// A leader has committed batches before its own write. They are applied later.
+    CommittedEarly,
     /// The replica's [notice](super::notices) changed, and the other nodes need it.
     NoticeChanged,
     /// The topic's settings or replicas were applied.

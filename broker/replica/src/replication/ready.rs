@@ -79,6 +79,7 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
     }
     if hard_state.is_some_and(|state| partition.borrow_mut().apply_early(state.commit)) {
         replicas.progress.raise();
+        host.notify(group, Event::CommittedEarly);
     }
     if let Some(index) = ready.received {
         partition.borrow_mut().note_received(index);

@@ -260,6 +260,7 @@ impl ReplicaHost for Core {
                     controller.apply(committed);
                 }
             }
+            Event::CommittedEarly => {}
             Event::NoticeChanged => leaders::leader_changed(self, group),
             Event::Configured => self.reconfigure_shards(group),
             Event::Closed => {

@@ -67,6 +67,8 @@ impl History {
 pub(super) enum Observation {
     /// Entries that were applied together, and the high watermark after them.
     Committed(History, Vec<LogEntry>, i64),
+    /// The next commit precedes the leader's own write.
+    CommittedEarly,
     /// A process ends before it has applied these committed entries. Its successor may start after them.
     Unapplied(History, Vec<LogEntry>),
     /// A replica was closed with this high watermark and these uncommitted batches. A recovery commits them.
@@ -162,6 +164,7 @@ impl Model {
                 self.advance(host, history, high_watermark);
                 return self.commits(host, history, entries);
             }
+            Observation::CommittedEarly => self.seen.note(Count::EarlyCommits),
             Observation::Unapplied(history, entries) => return self.commits(host, history, entries),
             Observation::Read(history, _) if self.restored.contains(&history.group) => {}
             Observation::Read(history, read) => return self.reads(host, history, &read),

@@ -28,7 +28,7 @@ impl View {
         let shared =
             |(id, entry): (_, &ProducerEntry)| (id, ProducerEntry { written_at: TimestampMs::NONE, ..entry.clone() });
         Self {
-            commit: log.commit_index(),
+            commit: log.last_committed(),
             last_term: log.last_term(),
             created: log.descriptor().created,
             votes_from: log.descriptor().votes_from,
@@ -37,7 +37,7 @@ impl View {
             last_stable_offset: log.last_stable_offset().min(log.committed_offset()).0,
             high_watermark: log.committed_offset().0,
             end: log.next_offset().0,
-            producers: (log.commit_index() == log.last_index()).then(|| log.producers().iter().map(shared).collect()),
+            producers: (log.last_committed() == log.last_index()).then(|| log.producers().iter().map(shared).collect()),
         }
     }
 
