@@ -42,7 +42,7 @@ pub async fn span_of(disk: &dyn Disk, dir: &Path) -> Result<Option<Span>, Storag
     let bases = bases_in(disk, dir).await?;
     let Some(start) = bases.first().copied() else { return Ok(None) };
     for base in bases.into_iter().rev() {
-        if let Some(LastBatch { header, .. }) = last_batch(disk, dir, base).await? {
+        if let Some(header) = last_batch(disk, dir, base).await? {
             return Ok(Some(Span { start, end: header.next_offset(), epoch: header.leader_epoch }));
         }
     }
@@ -55,17 +55,7 @@ pub(crate) async fn bases_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<KafkaOff
 }
 
 /// A segment's last intact batch.
-pub(super) struct LastBatch {
-    pub(super) header: BatchHeader,
-    /// Nothing but zeros follows it.
-    pub(super) ends_segment: bool,
-}
-
-pub(super) async fn last_batch(
-    disk: &dyn Disk,
-    dir: &Path,
-    base: KafkaOffset,
-) -> Result<Option<LastBatch>, StorageError> {
+async fn last_batch(disk: &dyn Disk, dir: &Path, base: KafkaOffset) -> Result<Option<BatchHeader>, StorageError> {
     let path = file_path(dir, base, FileKind::Log);
     let late = late_position(disk, dir, base).await;
     if late > 0
@@ -76,13 +66,13 @@ pub(super) async fn last_batch(
     last_batch_from(disk, &path, 0).await
 }
 
-async fn last_batch_from(disk: &dyn Disk, path: &Path, position: u64) -> Result<Option<LastBatch>, StorageError> {
+async fn last_batch_from(disk: &dyn Disk, path: &Path, position: u64) -> Result<Option<BatchHeader>, StorageError> {
     let mut reader = BatchReader::open(disk, path, position).await?;
     let mut last = None;
     while let Some((header, _)) = reader.next().await? {
         last = Some(header);
     }
-    Ok(last.map(|header| LastBatch { header, ends_segment: reader.is_at_end() }))
+    Ok(last)
 }
 
 /// The position of a batch near the segment's end, by its index. Zero without one.

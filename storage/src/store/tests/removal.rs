@@ -300,6 +300,33 @@ fn the_quarantine_frees_only_what_the_serving_log_has() {
 }
 
 #[test]
+fn the_quarantine_keeps_a_batch_that_the_serving_log_has_bridged() {
+    let sim = SimDisk::new(1);
+    let mut running = Running::open(&sim);
+    let given_up = running.filled(1, 20);
+    let records = running.run(read_all(&given_up));
+    let store = running.store.clone();
+    running.run(store.set_aside(&[GroupId(1)])).remove(0).unwrap();
+    running.run(store.finish_removals()).unwrap();
+
+    let serving = running.create(1);
+    for number in 0..20 {
+        let mut entry = batch(&serving, 1, 2, 500);
+        if number == 1 {
+            entry.data = thalweg_protocol::records::filler(KafkaOffset(2), KafkaOffset(4), entry.term.leader_epoch());
+        }
+        store.persist_entry(GroupId(1), entry);
+    }
+    running.settle();
+    serving.borrow_mut().commit(RaftIndex(20));
+    let entry = running.run(quarantine::list(store.disk(), store.log_dirs())).unwrap().remove(0);
+    running.run(quarantine::free_known(store.disk(), &entry, &serving)).unwrap();
+
+    assert_eq!(running.run(entry.segments(store.disk())).unwrap(), [KafkaOffset::ZERO]);
+    assert!(records.starts_with(&sim.content(&entry.segment_path(KafkaOffset::ZERO)).unwrap()));
+}
+
+#[test]
 fn the_directories_that_earlier_releases_have_set_aside_move_into_the_quarantine() {
     let sim = SimDisk::new(1);
     let disk = sim.disk();
