@@ -136,7 +136,7 @@ impl<S: Site> Running<S> {
             }
             Err(error) => {
                 if problems.insert(kind, error.to_string()).is_none() {
-                    tracing::warn!(link = self.name(), %error, "a link has a problem with {}", kind.title());
+                    tracing::warn!(link = self.name(), %error, "a link has a problem: {}", kind.title());
                 }
                 None
             }

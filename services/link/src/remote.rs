@@ -96,11 +96,16 @@ pub(crate) async fn current_roles(source: &impl SourceCluster, link: &Link) -> R
     if !link.is_thalweg {
         return Ok(None);
     }
-    // An announcement passes the source's controller, also if it names no topic.
+    // An announcement and a claim pass the source's controller, also if they name no topic. They need different rights.
     match source.ask(RemoteRequest::Announce { topics: Vec::new() }).await {
-        Ok(LinkReply::Roles(roles)) => Ok(Some(roles)),
-        Ok(LinkReply::Unsupported) => roles(source, link, false).await,
-        Ok(_) => Err(Error::unexpected_reply()),
+        Ok(LinkReply::Roles(roles)) => return Ok(Some(roles)),
+        Ok(LinkReply::Unsupported) => return roles(source, link, false).await,
+        Ok(_) => return Err(Error::unexpected_reply()),
+        Err(error) if is_forbidden(&error) => {}
+        Err(error) => return Err(error),
+    }
+    match FenceOrder::new(link, &[], None, MetadataVersion::default(), true).send(source, link).await {
+        Ok(()) => roles(source, link, false).await,
         Err(error) if is_forbidden(&error) => Ok(None),
         Err(error) => Err(error),
     }

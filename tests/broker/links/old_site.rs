@@ -4,7 +4,7 @@ use rdkafka::producer::Producer as _;
 
 use super::site::transact;
 use super::switches::mirrored;
-use super::{PATIENCE, Site, becomes, numbers, one, three};
+use super::{PATIENCE, Site, becomes, numbers, one, one_with, options, three};
 use crate::{records, wire};
 
 const UNFENCED: &str = "the old site is not fenced";
@@ -150,6 +150,23 @@ fn a_second_standby_is_told_that_the_first_has_taken_over() {
     north.says("link status", "another cluster had taken it over meanwhile");
     assert!(!is_fenced(&east, "orders"));
     assert!(north.run("link delete east").contains("the old site was not fenced"));
+}
+
+#[test]
+fn the_right_to_alter_suffices_to_see_that_another_standby_has_taken_over() {
+    let open = options()
+        .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .property("allow.everyone.if.no.acl.found", true);
+    let ((_east, east), (_west, west), (_north, north)) = (one_with(open), one(), one());
+    mirrored(&east, &west);
+    north.mirror(&east);
+    north.await_cut();
+    west.run("link promote east --quiet 0s");
+    east.run("acl grant ANONYMOUS --cluster --operation all");
+    east.run("acl deny ANONYMOUS --cluster --operation cluster-action");
+
+    north.run("link failover east --accept live-source");
+    north.says("link status", "of another standby has taken it over");
 }
 
 #[test]

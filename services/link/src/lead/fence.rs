@@ -16,6 +16,7 @@ use crate::remote::{self, FenceOrder};
 use crate::{Error, Result, Site, SourceCluster};
 
 const NO_FENCES: &str = "only a Thalweg cluster can be fenced; stop its producers, and delete the link";
+const NO_RIGHT: &str = "the link's user needs ALTER on the cluster there";
 
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     loop {
@@ -82,7 +83,7 @@ async fn attempt<S: Site>(site: &S, source: S::Source, link: &Link) -> Result<Pr
     let is_owed = unfenced(&site.image(), link).iter().any(|topic| topic.left.fence != SourceFence::Withheld);
     let roles =
         if is_owed { remote::current_roles(&source, link).await } else { remote::roles(&source, link, false).await };
-    let roles = roles?.unwrap_or_default();
+    let roles = roles?.ok_or_else(|| Error::Invalid(NO_RIGHT.to_owned()))?;
     if is_owed {
         // An operator may have undone the failover meanwhile, and a deposed leader would not know.
         site.submit(vec![Command::nothing()]).await?;

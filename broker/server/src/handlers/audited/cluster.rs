@@ -116,7 +116,7 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
             let entry = entry.with("topics", follow.topics.as_deref().unwrap_or(".*"));
             follow.from.iter().fold(entry.with("forced", follow.is_forced), |entry, from| entry.with("from", from))
         }
-        LinkRequest::Remote(RemoteRequest::Claim(request)) => {
+        LinkRequest::Remote(RemoteRequest::Claim(request)) if !request.topics.is_empty() => {
             let action = if request.is_on { "link.fence" } else { "link.unfence" };
             link(action, &request.name).with("count", request.topics.len())
         }
