@@ -5,6 +5,8 @@ use std::time::Duration;
 pub(crate) const SUBJECT_BYTES_MAX: usize = 1024;
 /// A schema's text, with its references, metadata and rules.
 pub(crate) const SCHEMA_BYTES_MAX: usize = 4 << 20;
+/// The contexts that have ever had a schema. One record keeps the highest id of each.
+pub(crate) const CONTEXTS_MAX: usize = 10_000;
 pub(crate) const REFERENCES_MAX: usize = 1000;
 /// The schemas that one schema refers to, directly or through others.
 pub(crate) const IMPORTS_MAX: usize = 2000;
@@ -24,7 +26,7 @@ pub(crate) const REASONS_MAX: usize = 100;
 pub(crate) const BODY_BYTES_MAX: usize = 2 * SCHEMA_BYTES_MAX;
 /// The values in a request or a record. Metadata and rules within [`SCHEMA_BYTES_MAX`] have at most 140 000.
 pub(crate) const JSON_VALUES_MAX: usize = 200_000;
-/// The records of one request, if it registers schemas. Each can inherit megabytes that the request does not hold.
+/// The schemas that one request registers, as records or in memory. Each can inherit megabytes that the request does not hold.
 pub(crate) const CHANGE_BYTES_MAX: usize = 32 << 20;
 /// The associations in the response of a batch endpoint.
 pub(crate) const BATCH_RESULTS_MAX: usize = 100_000;

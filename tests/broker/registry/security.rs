@@ -136,6 +136,28 @@ fn users_have_the_rights_of_their_topics() {
     assert_eq!(it.code(writer, "PUT /config/orders-value", level()), 0);
     assert_eq!(it.code(writer, "PUT /mode/orders-value?force=true", json!({ "mode": "IMPORT" })), 40301);
 
+    it.code(admin, "PUT /config/merger-value", json!({ "alias": "orders-value" }));
+    let aliases = |user| it.ask(user, "GET /schemas?aliases=true", Value::Null).to_string().contains("merger");
+    assert_eq!((aliases(admin), aliases(reader)), (true, false));
+
+    let batch = |change: Value| {
+        let resource =
+            json!({ "resourceName": "pay", "resourceNamespace": "n", "resourceId": "pay", "associations": [change] });
+        json!({ "requests": [resource] })
+    };
+    let mutate = |user, change| it.ask(user, "POST /associations:batchMutate", batch(change)).to_string();
+    assert!(
+        mutate(admin, json!({ "opType": "CREATE", "subject": "salaries-value", "lifecycle": "WEAK" }))
+            .contains("salaries")
+    );
+    let idle = || json!({ "opType": "DELETE", "associationType": "key" });
+    assert!(mutate(admin, idle()).contains("salaries"));
+    assert!(!mutate(reader, idle()).contains("salaries"));
+
+    it.operate("acl grant writer --topic salaries --operation write");
+    it.operate("acl deny writer --topic salaries --operation describe");
+    assert_eq!(it.code(writer, "POST /subjects/salaries-value/versions", json!({})), 40301);
+
     it.operate("user delete reader");
     assert_eq!(it.code(reader, "GET /config", Value::Null), 40101);
     let expected = [

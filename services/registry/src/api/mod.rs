@@ -64,6 +64,7 @@ struct Call<'a> {
     request: &'a Request,
     setting: &'a Setting<'a>,
     state: Cow<'a, State>,
+    size_before_bytes: usize,
     change: Change,
     is_lasting: bool,
 }
@@ -103,7 +104,18 @@ pub(crate) fn source(request: &Request, state: &State, setting: &Setting<'_>) ->
 
 impl<'a> Call<'a> {
     fn new(request: &'a Request, state: &'a State, setting: &'a Setting<'a>) -> Self {
-        Self { request, setting, state: Cow::Borrowed(state), change: Change::default(), is_lasting: false }
+        Self {
+            request,
+            setting,
+            state: Cow::Borrowed(state),
+            size_before_bytes: state.size_bytes(),
+            change: Change::default(),
+            is_lasting: false,
+        }
+    }
+
+    fn grown_bytes(&self) -> usize {
+        self.state.size_bytes().saturating_sub(self.size_before_bytes)
     }
 
     fn write(&mut self, record: Record) {

@@ -178,7 +178,8 @@ pub(super) fn text_of_version(call: &mut Call<'_>) -> Result<Response> {
 
 pub(super) fn referrers(call: &mut Call<'_>) -> Result<Response> {
     let ((subject, version), deleted) = (call.find_version(Deleted::Included)?, call.request.deleted());
-    let referrers = call.state.referrers(&(subject, version.number)).filter(|(_, it)| deleted.admits(it.is_deleted));
+    let place = (subject, version.number);
+    let referrers = call.state.referrers(&place).filter(|(of, it)| deleted.admits(it.is_deleted) && call.may_see(of));
     let ids: BTreeSet<_> = referrers.map(|(subject, version)| (subject.context(), version.id)).collect();
     Response::json(&call.request.page(ids.into_iter().map(|(_, id)| id), PAGE_ENTRIES_MAX)?)
 }
@@ -223,7 +224,7 @@ pub(super) fn schemas(call: &mut Call<'_>) -> Result<Response> {
     let mut aliases = BTreeMap::<Subject, Vec<&Subject>>::new();
     for alias in call.state.configs().keys().filter(|alias| request.flag("aliases") && is_under(alias, &prefix)) {
         let target = call.state.unaliased(alias);
-        if target != *alias && call.may_see(&target) {
+        if target != *alias && call.may_see(alias) && call.may_see(&target) {
             aliases.entry(target).or_default().push(alias);
         }
     }

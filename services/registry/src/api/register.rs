@@ -9,7 +9,7 @@ use super::access::described;
 use super::lookup::{Submitted, too_large};
 use super::{Call, Response};
 use crate::error::{Code, Result, refuse};
-use crate::limits::{CHANGE_BYTES_MAX, SCHEMA_BYTES_MAX, VERSIONS_MAX};
+use crate::limits::{CHANGE_BYTES_MAX, CONTEXTS_MAX, SCHEMA_BYTES_MAX, VERSIONS_MAX};
 use crate::model::{Config, Definition, Deleted, Record, Subject, Version, Wanted};
 
 pub(super) fn answer(call: &mut Call<'_>) -> Result<Response> {
@@ -34,6 +34,8 @@ pub(super) fn refuse_tags(_: &mut Call<'_>) -> Result<Response> {
 impl Call<'_> {
     /// Returns the version that has this schema, and writes one if there is none.
     pub(super) fn register(&mut self, subject: &Subject, mut sent: Submitted, normalize: bool) -> Result<Version> {
+        // The result can have an earlier version's schema and metadata.
+        self.require(Operation::Describe, subject)?;
         subject.check()?;
         if subject.is_global() || subject.is_context() {
             refuse!(InvalidSubject, "The specified subject '{subject}' is not valid: it names a context.");
@@ -50,7 +52,7 @@ impl Call<'_> {
             return Ok(existing.clone());
         }
         self.check_mode(subject, &sent)?;
-        if self.change.size_bytes > CHANGE_BYTES_MAX {
+        if self.change.size_bytes.max(self.grown_bytes()) > CHANGE_BYTES_MAX {
             refuse!(SchemaTooLarge, "The request's earlier schemas exceed {} MiB.", CHANGE_BYTES_MAX >> 20);
         }
         let next = self.next_number(subject)?;
@@ -185,6 +187,9 @@ impl Call<'_> {
     }
 
     fn add(&mut self, subject: &Subject, version: Version) -> Result<Version> {
+        if !self.state.has_numbered(subject) && self.state.numbered_contexts() >= CONTEXTS_MAX {
+            refuse!(NotPermitted, "The registry has had {CONTEXTS_MAX} contexts: register in one of them.");
+        }
         // An import replaces the version with its number.
         if self
             .state

@@ -6,11 +6,16 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 
 use super::lenient::{self, named, or_default};
+use super::texts::{TextMap, TextSet};
 use crate::error::{Result, refuse};
 
 const VERSION_PROPERTY: &str = "confluent:version";
 const RESERVED_PROPERTY: &str = "confluent:reserved";
 const RULE_NAME_CHARACTERS_MAX: usize = 256;
+/// The memory of a text, beside its characters.
+const TEXT_BYTES: usize = 64;
+/// The least memory of a B-tree that has entries.
+const TREE_BYTES: usize = 512;
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -25,7 +30,7 @@ pub(crate) struct Contract {
 #[serde(default)]
 pub(crate) struct Metadata {
     #[serde(deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
-    tags: BTreeMap<String, BTreeSet<String>>,
+    tags: BTreeMap<String, TextSet>,
     #[serde(deserialize_with = "lenient::texts", skip_serializing_if = "BTreeMap::is_empty")]
     properties: BTreeMap<String, String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "BTreeSet::is_empty")]
@@ -58,10 +63,10 @@ struct Rule {
     mode: RuleMode,
     #[serde(rename = "type", deserialize_with = "or_default")]
     executor: String,
-    #[serde(deserialize_with = "or_default", skip_serializing_if = "BTreeSet::is_empty")]
-    tags: BTreeSet<String>,
-    #[serde(deserialize_with = "lenient::texts", skip_serializing_if = "BTreeMap::is_empty")]
-    params: BTreeMap<String, String>,
+    #[serde(deserialize_with = "or_default", skip_serializing_if = "TextSet::is_empty")]
+    tags: TextSet,
+    #[serde(skip_serializing_if = "TextMap::is_empty")]
+    params: TextMap,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "String::is_empty")]
     expr: String,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "String::is_empty")]
@@ -173,7 +178,8 @@ impl Contract {
         let of_rules = rules.flat_map(|rule| rule.texts().chain([&rule.name, &rule.doc]));
         let of_metadata = self.metadata.iter().flat_map(|metadata| metadata.texts());
         let enable_at = self.rule_set.iter().flat_map(|set| &set.enable_at);
-        of_metadata.chain(of_rules).chain(enable_at).map(|text| text.len() + 64).sum()
+        let texts_bytes: usize = of_metadata.chain(of_rules).chain(enable_at).map(|text| text.len() + TEXT_BYTES).sum();
+        texts_bytes + self.metadata.as_ref().map_or(0, |metadata| metadata.trees() * TREE_BYTES)
     }
 }
 
@@ -184,9 +190,14 @@ fn merge_rules(rules: &mut Vec<Rule>, newer: Vec<Rule>) {
 }
 
 impl Metadata {
+    /// The collections that have allocated memory.
+    fn trees(&self) -> usize {
+        [self.tags.len(), self.properties.len(), self.sensitive.len()].into_iter().filter(|len| *len > 0).count()
+    }
+
     /// In the order of the GUID.
     fn texts(&self) -> impl Iterator<Item = &String> {
-        let tags = self.tags.iter().flat_map(|(path, tags)| std::iter::once(path).chain(tags));
+        let tags = self.tags.iter().flat_map(|(path, tags)| std::iter::once(path).chain(tags.iter()));
         tags.chain(self.properties.iter().flat_map(<[_; 2]>::from)).chain(&self.sensitive)
     }
 }
@@ -211,9 +222,8 @@ impl RuleSet {
 impl Rule {
     /// The part of the GUID that follows the mode.
     fn texts(&self) -> impl Iterator<Item = &String> {
-        let params = self.params.iter().flat_map(<[_; 2]>::from);
         let actions = [&self.expr, &self.on_success, &self.on_failure];
-        std::iter::once(&self.executor).chain(&self.tags).chain(params).chain(actions)
+        std::iter::once(&self.executor).chain(self.tags.iter()).chain(self.params.names_and_values()).chain(actions)
     }
 
     fn check(&self, is_migration: bool) -> Result<()> {

@@ -9,6 +9,7 @@ mod record;
 mod settings;
 mod state;
 mod subject;
+mod texts;
 
 pub(crate) use self::association::{Association, AssociationKey, Lifecycle};
 pub(crate) use self::contract::{Contract, Metadata, RuleSet};

@@ -317,6 +317,15 @@ impl State {
         ids
     }
 
+    /// Whether the subject's context has ever given out an id. The default context counts as having done so.
+    pub(crate) fn has_numbered(&self, near: &Subject) -> bool {
+        near.is_in_default_context() || self.highest_ids.contains_key(&near.context())
+    }
+
+    pub(crate) fn numbered_contexts(&self) -> usize {
+        self.highest_ids.len()
+    }
+
     /// The highest ids that no version has.
     pub(crate) fn unused_highest_ids(&self) -> BTreeMap<Subject, i32> {
         let unused = self.highest_ids.iter().filter(|(context, id)| self.owner_of_id(context, **id).is_none());

@@ -1,7 +1,7 @@
 //! Requests and records that would take far more memory than their size.
 
 use super::*;
-use crate::limits::{JSON_VALUES_MAX, MESSAGE_BYTES_MAX};
+use crate::limits::{CHANGE_BYTES_MAX, CONTEXTS_MAX, JSON_VALUES_MAX, MESSAGE_BYTES_MAX};
 
 fn batch_of(count: usize, association: &Value) -> Value {
     let entry = |number: usize| {
@@ -58,6 +58,32 @@ fn a_batch_stops_registering_when_its_schemas_have_inherited_too_much() {
     assert_eq!(results[5]["result"]["resourceName"], "t5");
     assert_eq!(results[6]["error"]["error_code"], 42209);
     assert_eq!(registry.state.counts().0, 6);
+}
+
+#[test]
+fn a_batch_stops_registering_when_its_schemas_take_too_much_memory() {
+    let mut registry = Registry::default();
+    let tags: BTreeMap<_, _> = (0..30_000).map(|path| (path.to_string(), ["a"])).collect();
+    registry.ok("PUT /config/:.n:", json!({ "defaultMetadata": { "tags": tags } }));
+
+    let mut batch = batch_of(20, &json!({ "opType": "UPSERT", "schema": sized(0) }));
+    for (size, request) in batch["requests"].as_array_mut().unwrap().iter_mut().enumerate() {
+        request["associations"][0]["schema"] = sized(size);
+    }
+    let results = &registry.ok("POST /associations:batchMutate", batch)["results"];
+    assert_eq!(results[19]["error"]["error_code"], 42209);
+    assert!(registry.state.size_bytes() < CHANGE_BYTES_MAX + (8 << 20));
+}
+
+#[test]
+fn the_contexts_whose_ids_one_record_keeps_are_limited() {
+    let mut registry = Registry::default();
+    let ids: BTreeMap<_, _> = (0..CONTEXTS_MAX).map(|number| (format!(":.c{number}:"), 1)).collect();
+    registry.mirror(r#"{"keytype":"NOOP","magic":0}"#, json!({ "highestIds": ids }));
+
+    registry.refuses(42205, "POST /subjects/:.new:s/versions", sized(0));
+    assert_eq!(registry.register(":.c7:s", sized(0))["id"], 2);
+    assert_eq!(registry.register("s", sized(0))["id"], 1);
 }
 
 #[test]

@@ -145,7 +145,7 @@ fn apply(call: &mut Call<'_>, changes: Changes, kind: Option<Kind>) -> Result<De
         }
         let info = |it: &Association| match changed.iter().rfind(|(side, _)| *side == it.key.association_type) {
             Some((_, schema)) => Some(Info::of(it, schema.as_ref())),
-            None => kind.is_none().then(|| Info::of(it, None)),
+            None => (kind.is_none() && call.may_see(&it.key.subject)).then(|| Info::of(it, None)),
         };
         Ok(current(call, &resource).filter(|_| !is_dry).filter_map(info).collect())
     })?;
