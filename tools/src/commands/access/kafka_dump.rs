@@ -84,7 +84,7 @@ pub(super) fn users(text: &str) -> Result<BTreeMap<String, Credentials>, Failure
 }
 
 impl Dump {
-    /// `None` for a line about users or offsets that cannot be read. Other lines are ignored.
+    /// `None` for a line that is cut short, and for one about users or offsets that cannot be read. Other lines are ignored.
     fn read(&mut self, line: &str) -> Option<()> {
         if let Some(rest) = line.strip_prefix("Snapshot end offset: ") {
             let end = leading_number(rest)?;
@@ -102,6 +102,8 @@ impl Dump {
             && !line.contains(" payload: ")
         {
             self.snapshots.entry(end).or_default().has_footer = true;
+        } else if line.contains(" payload: {") && !line.ends_with('}') {
+            return None;
         } else if let Some((head, payload)) = line.split_once(" payload: ")
             && is_about_a_user(payload)
         {
@@ -201,6 +203,7 @@ mod tests {
             ([snapshot, FOOTER, LOG, first, last], "from 12 to 20"),
             (["", "", LOG, last, &user], "from 0 to 20"),
             (["", "", LOG, last, truncated], "line 5"),
+            (["", LOG, last, &user, r#"| offset: 21 payload: {"type":"REMOVE_US"#], "line 5"),
             ([snapshot, FOOTER, LOG, first, ""], "no SCRAM user"),
         ] {
             assert!(names(&lines).is_err_and(|message| message.contains(reason)), "{reason}");
