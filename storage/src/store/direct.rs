@@ -54,7 +54,7 @@ impl Inner {
     fn has_headroom(&self) -> bool {
         let memory = &self.shared.memory;
         let in_flight_bytes = memory.unflushed_bytes.get() - memory.committed_bytes.get();
-        let share_bytes = (HEADROOM_BYTES / self.config.cores as usize).max(LARGE_RUN_BYTES);
+        let share_bytes = (HEADROOM_BYTES / self.config.cores).max(LARGE_RUN_BYTES);
         self.config.direct_follows_drive && in_flight_bytes < share_bytes
     }
 
