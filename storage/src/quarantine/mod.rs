@@ -29,6 +29,8 @@ use crate::log::{FileKind, LogDescriptor, file_path, parse_file_name, remove_dir
 const FOLDER: &str = "quarantine";
 const OFFERED: &str = "offered";
 const TOPIC_FILE: &str = "partition.metadata";
+/// An empty file in an entry that has lost segments after its first.
+const HOLE_FILE: &str = "incomplete";
 
 /// A directory in the quarantine.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -55,6 +57,19 @@ impl Entry {
     /// The base offsets of its segments, in order.
     pub async fn segments(&self, disk: &dyn Disk) -> Result<Vec<KafkaOffset>, StorageError> {
         segments::bases_in(disk, &self.dir).await
+    }
+
+    /// Whether segments after its first were freed. No log may continue from such an entry.
+    pub async fn has_hole(&self, disk: &dyn Disk) -> Result<bool, StorageError> {
+        Ok(names_in(disk, &self.dir).await?.iter().any(|name| name == Path::new(HOLE_FILE)))
+    }
+
+    async fn mark_hole(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if self.has_hole(disk).await? {
+            return Ok(());
+        }
+        // An empty file needs no block, so a full drive takes it.
+        write(disk, &self.dir.join(HOLE_FILE), Vec::new()).await
     }
 
     pub fn segment_path(&self, base: KafkaOffset) -> PathBuf {

@@ -120,6 +120,15 @@ impl BatchReader {
         self.position >= self.file_bytes && self.unread.iter().all(|byte| *byte == 0)
     }
 
+    /// Like [`Self::is_at_end`], and reads the space that was allocated ahead.
+    pub(crate) async fn has_only_zeros_left(mut self) -> Result<bool, StorageError> {
+        while self.position < self.file_bytes && self.unread.iter().all(|byte| *byte == 0) {
+            self.unread.clear();
+            self.fill(1).await?;
+        }
+        Ok(self.is_at_end())
+    }
+
     async fn fill(&mut self, wanted_bytes: usize) -> Result<(), StorageError> {
         while self.unread.len() < wanted_bytes && self.position < self.file_bytes {
             let read = self.file.read_in_background(self.position, READ_BYTES).await;

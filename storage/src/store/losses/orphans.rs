@@ -137,7 +137,8 @@ impl Store {
         for dir in dirs {
             let Some(span) = span_of(self.disk(), &dir).await? else { continue };
             let is_better = best.as_ref().is_none_or(|(_, other)| span.rank() > other.rank());
-            if is_better && self.may_belong_to(&dir, topic_id).await {
+            let has_hole = Entry { dir: dir.clone() }.has_hole(self.disk()).await?;
+            if is_better && !has_hole && self.may_belong_to(&dir, topic_id).await {
                 best = Some((dir, span));
             }
         }

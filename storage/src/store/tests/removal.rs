@@ -1,5 +1,7 @@
 //! The removal of replicas during crashes, checkpoints and drive failures.
 
+use thalweg_protocol::records::Marker;
+
 use super::*;
 use crate::log::{FileKind, file_path};
 use crate::quarantine;
@@ -303,6 +305,7 @@ fn the_quarantine_frees_only_what_the_serving_log_has() {
 fn the_quarantine_keeps_a_batch_that_the_serving_log_has_bridged() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
+    running.create(1).borrow_mut().set_config(LogConfig { segment_bytes: 5000, ..log_config() });
     let given_up = running.filled(1, 20);
     let records = running.run(read_all(&given_up));
     let store = running.store.clone();
@@ -324,6 +327,42 @@ fn the_quarantine_keeps_a_batch_that_the_serving_log_has_bridged() {
 
     assert_eq!(running.run(entry.segments(store.disk())).unwrap(), [KafkaOffset::ZERO]);
     assert!(records.starts_with(&sim.content(&entry.segment_path(KafkaOffset::ZERO)).unwrap()));
+    assert!(running.run(entry.has_hole(store.disk())).unwrap());
+}
+
+#[test]
+fn the_quarantine_keeps_a_transaction_that_the_serving_log_has_aborted() {
+    for (is_committed, is_freed) in [(true, true), (false, false)] {
+        let sim = SimDisk::new(1);
+        let mut running = Running::open(&sim);
+        let store = running.store.clone();
+        let given_up = one_transaction(&mut running, true);
+        let records = running.run(read_all(&given_up));
+        running.run(store.set_aside(&[GroupId(1)])).remove(0).unwrap();
+        running.run(store.finish_removals()).unwrap();
+
+        let serving = one_transaction(&mut running, is_committed);
+        let entry = running.run(quarantine::list(store.disk(), store.log_dirs())).unwrap().remove(0);
+        assert!(running.run(entry.segments(store.disk())).unwrap().len() > 1);
+        running.run(quarantine::free_known(store.disk(), &entry, &serving)).unwrap();
+
+        let bases = running.run(entry.segments(store.disk())).unwrap();
+        let kept: Vec<u8> = bases.iter().flat_map(|base| sim.content(&entry.segment_path(*base)).unwrap()).collect();
+        assert!(if is_freed { kept.is_empty() } else { kept == records });
+    }
+}
+
+/// A log with one transaction across several segments.
+fn one_transaction(running: &mut Running, is_committed: bool) -> LogRef {
+    let log = running.create(1);
+    log.borrow_mut().set_config(LogConfig { segment_bytes: 200, ..log_config() });
+    let marker = if is_committed { Marker::Commit } else { Marker::Abort };
+    for end in [None; 8].into_iter().chain([Some(marker)]) {
+        running.store.persist_entry(GroupId(1), super::golden::transaction_entry(&log, 7, end));
+    }
+    running.settle();
+    log.borrow_mut().commit(RaftIndex(9));
+    log
 }
 
 #[test]

@@ -210,6 +210,9 @@ async fn offer(context: &Context, disk: &dyn Disk, path: &str) -> Result<String,
 async fn check_usable(context: &Context, disk: &dyn Disk, entry: &Entry, group: GroupId) -> Result<(), Refused> {
     let span = span_of(disk, &entry.dir).await.map_err(failed)?;
     let span = span.ok_or_else(|| invalid("the entry has no intact batch"))?;
+    if entry.has_hole(disk).await.map_err(failed)? {
+        return Err(invalid("the entry has a hole, because the partition had those segments: read the entry instead"));
+    }
 
     let core = &context.core;
     let compared = core.on(core.owner(group), move |core| async move { is_better_than_replica(&core, group, span) });
