@@ -42,6 +42,12 @@ impl Pace {
         true
     }
 
+    /// For a transaction's write. Its coordinator's records follow, and must not wait either.
+    pub(super) fn suspend(&mut self) {
+        self.credit = 0;
+        self.left = self.left.max(BACKOFF_MIN);
+    }
+
     pub(super) fn note_arrival(&mut self, now: Instant) {
         self.has_late_arrival |= self.last_part_at.is_some_and(|at| now >= at);
     }
@@ -87,6 +93,14 @@ mod tests {
     #[test]
     fn a_lone_write_starts_at_once() {
         assert_eq!(pauses(&mut Pace::default(), false, 900), 0);
+    }
+
+    #[test]
+    fn the_writes_after_a_transactions_write_start_at_once() {
+        let mut pace = Pace::default();
+        pauses(&mut pace, true, 900);
+        pace.suspend();
+        assert_eq!(pauses(&mut pace, true, 900), 10_000 - BACKOFF_MIN as usize);
     }
 
     #[test]

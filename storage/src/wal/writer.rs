@@ -53,7 +53,10 @@ impl<'a> Pause<'a> {
     }
 
     fn begin(&mut self, shared: &'a Shared, state: &mut State, write: &BlockWrite) {
-        let is_small = !std::mem::take(&mut state.is_hurried) && write.buffer.len() < WORTHWHILE_BYTES;
+        if std::mem::take(&mut state.is_hurried) {
+            self.pace.suspend();
+        }
+        let is_small = write.buffer.len() < WORTHWHILE_BYTES;
         let overlaps = std::mem::take(&mut self.has_overlap);
         let interval = shared.config.write_interval.or_else(|| {
             let share = write.file.handle.flush_interval().filter(|_| is_small)?;
