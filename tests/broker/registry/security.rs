@@ -134,6 +134,7 @@ fn users_have_the_rights_of_their_topics() {
     assert!(!it.ask(reader, "GET /schemas", Value::Null).to_string().contains("Salary"));
     it.operate("acl grant writer --topic orders --operation alter-configs");
     assert_eq!(it.code(writer, "PUT /config/orders-value", level()), 0);
+    assert_eq!(it.code(writer, "PUT /config/orders-key", json!({ "alias": "salaries-value" })), 40301);
     assert_eq!(it.code(writer, "PUT /mode/orders-value?force=true", json!({ "mode": "IMPORT" })), 40301);
 
     it.code(admin, "PUT /config/merger-value", json!({ "alias": "orders-value" }));

@@ -20,17 +20,25 @@ impl Call<'_> {
         if self.may_see(subject) {
             return true;
         }
+        // Walks from many versions can meet at the same referrers.
+        let mut hidden = self.hidden.borrow_mut();
         let (mut seen, mut queue) = (HashSet::<Place>::new(), vec![(subject.clone(), version)]);
         while let Some(place) = queue.pop() {
             for (referrer, version) in self.state.referrers(&place) {
+                let place = (referrer.clone(), version.number);
+                if hidden.contains(&place) || seen.contains(&place) {
+                    continue;
+                }
                 if self.may_see(referrer) {
                     return true;
                 }
-                if seen.len() < IMPORTS_MAX && seen.insert((referrer.clone(), version.number)) {
-                    queue.push((referrer.clone(), version.number));
+                if seen.len() < IMPORTS_MAX {
+                    seen.insert(place.clone());
+                    queue.push(place);
                 }
             }
         }
+        hidden.extend(seen);
         false
     }
 

@@ -16,6 +16,8 @@ mod settings;
 mod view;
 
 use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::HashSet;
 
 use thalweg_decoder::{Pool, Source};
 use thalweg_model::security::acl::Rights;
@@ -26,7 +28,7 @@ pub(crate) use self::routes::Class;
 pub(crate) use self::routes::ROUTES;
 pub(crate) use self::view::Response;
 use crate::error::{Result, refuse};
-use crate::model::{Encoded, IdGap, Record, State, Version};
+use crate::model::{Encoded, IdGap, Place, Record, State, Version};
 use crate::sources;
 
 /// All that a request depends on besides the state.
@@ -64,7 +66,10 @@ struct Call<'a> {
     request: &'a Request,
     setting: &'a Setting<'a>,
     state: Cow<'a, State>,
-    size_before_bytes: usize,
+    /// The sum of the state's growths. Deletes do not lower it, because the response may hold what they remove.
+    grown_bytes: usize,
+    /// Versions that the user may not read.
+    hidden: RefCell<HashSet<Place>>,
     change: Change,
     is_lasting: bool,
 }
@@ -108,14 +113,11 @@ impl<'a> Call<'a> {
             request,
             setting,
             state: Cow::Borrowed(state),
-            size_before_bytes: state.size_bytes(),
+            grown_bytes: 0,
+            hidden: RefCell::default(),
             change: Change::default(),
             is_lasting: false,
         }
-    }
-
-    fn grown_bytes(&self) -> usize {
-        self.state.size_bytes().saturating_sub(self.size_before_bytes)
     }
 
     fn write(&mut self, record: Record) {
@@ -127,7 +129,10 @@ impl<'a> Call<'a> {
             self.change.size_bytes += encoded.key.len() + encoded.value.as_ref().map_or(0, Vec::len);
             self.change.records.push(encoded);
         }
+        let before_bytes = self.state.size_bytes();
         self.state.to_mut().apply(record);
+        self.grown_bytes += self.state.size_bytes().saturating_sub(before_bytes);
+        self.hidden.get_mut().clear();
     }
 
     fn note(&mut self, name: &'static str, value: impl ToString) {

@@ -70,6 +70,9 @@ impl Call<'_> {
     fn pick<'s>(&self, uses: impl Iterator<Item = Found<'s>>, key: impl std::fmt::Display) -> Result<Found<'s>> {
         let (mut deleted, mut hidden) = (None, None);
         for (subject, version) in uses {
+            if version.is_deleted && deleted.is_some() {
+                continue;
+            }
             match (self.may_read(subject, version.number), version.is_deleted) {
                 (true, false) => return Ok((subject, version)),
                 (true, true) => deleted = deleted.or(Some((subject, version))),

@@ -52,7 +52,7 @@ impl Call<'_> {
             return Ok(existing.clone());
         }
         self.check_mode(subject, &sent)?;
-        if self.change.size_bytes.max(self.grown_bytes()) > CHANGE_BYTES_MAX {
+        if self.change.size_bytes.max(self.grown_bytes) > CHANGE_BYTES_MAX {
             refuse!(SchemaTooLarge, "The request's earlier schemas exceed {} MiB.", CHANGE_BYTES_MAX >> 20);
         }
         let next = self.next_number(subject)?;
@@ -137,6 +137,18 @@ impl Call<'_> {
         }
     }
 
+    /// A context never gives its place back, so half of the places are kept for operators.
+    fn check_context(&self, subject: &Subject) -> Result<()> {
+        let contexts = self.state.numbered_contexts();
+        if self.state.has_numbered(subject) || contexts < CONTEXTS_MAX / 2 {
+            return Ok(());
+        }
+        if contexts >= CONTEXTS_MAX {
+            refuse!(NotPermitted, "The registry has had {CONTEXTS_MAX} contexts: register in one of them.");
+        }
+        self.require_operator()
+    }
+
     fn next_number(&self, subject: &Subject) -> Result<i32> {
         let versions = self.state.versions(subject);
         let next = versions.last().map_or(Some(1), |last| last.number.checked_add(1));
@@ -187,9 +199,7 @@ impl Call<'_> {
     }
 
     fn add(&mut self, subject: &Subject, version: Version) -> Result<Version> {
-        if !self.state.has_numbered(subject) && self.state.numbered_contexts() >= CONTEXTS_MAX {
-            refuse!(NotPermitted, "The registry has had {CONTEXTS_MAX} contexts: register in one of them.");
-        }
+        self.check_context(subject)?;
         // An import replaces the version with its number.
         if self
             .state

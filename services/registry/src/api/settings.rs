@@ -79,6 +79,11 @@ pub(super) fn set_config(call: &mut Call<'_>) -> Result<Response> {
     if config.size_bytes() > SCHEMA_BYTES_MAX {
         return Err(too_large());
     }
+    // An alias sends everybody's writes and deletes to its target.
+    let old_alias = call.state.configs().get(&scope).and_then(|old| old.alias.as_ref());
+    if let Some(alias) = config.alias.as_ref().filter(|alias| !alias.is_empty() && Some(*alias) != old_alias) {
+        call.require(Operation::AlterConfigs, &scope.sibling(alias))?;
+    }
     call.require_writable(&scope)?;
     let mut members = members_of(&config);
     // Metadata can be sensitive.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use uuid::Uuid;
 
-use super::{Association, AssociationKey, Config, Encoded, Mode, Record, Subject, Version};
+use super::{Association, AssociationKey, Config, Encoded, Mode, Record, Reference, Subject, Version};
 use crate::limits::SCHEMA_BYTES_MAX;
 
 /// The highest id of this context is where the ids of every new context begin. Only a fork sets it.
@@ -367,7 +367,10 @@ impl State {
 }
 
 fn entry_bytes(subject: &Subject, version: &Version) -> usize {
-    subject.as_str().len() + ENTRY_BYTES + version.definition.references.len() * (ENTRY_BYTES / 2)
+    // The index of referrers has each target's name with its context.
+    let reference_bytes =
+        |reference: &Reference| ENTRY_BYTES / 2 + subject.context_name().len() + reference.subject.len();
+    subject.as_str().len() + ENTRY_BYTES + version.definition.references.iter().map(reference_bytes).sum::<usize>()
 }
 
 fn nearest<T: Clone>(settings: &OrdMap<Subject, T>, subject: &Subject) -> Option<T> {

@@ -88,7 +88,10 @@ impl Writer<'_> {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                refuse!(Store, "Other nodes kept writing to {TOPIC} first. Nothing was changed; try again.");
+                refuse!(
+                    Store,
+                    "The request took too long, or other nodes kept writing to {TOPIC} first. Nothing was changed; try again."
+                );
             }
             store.catch_up(Instant::now(), left).await?;
             if store.snapshot().fork != store.fork() {

@@ -76,6 +76,22 @@ fn a_batch_stops_registering_when_its_schemas_take_too_much_memory() {
 }
 
 #[test]
+fn deletes_within_a_batch_make_no_room_for_its_further_schemas() {
+    let mut registry = Registry::default();
+    let names: Vec<_> = (0..55_000).map(|name| name.to_string()).collect();
+    registry.ok("PUT /config/:.n:", json!({ "defaultMetadata": { "sensitive": names } }));
+
+    let mut batch = batch_of(12, &json!({ "opType": "UPSERT", "schema": sized(0) }));
+    for request in batch["requests"].as_array_mut().unwrap() {
+        let delete = json!({ "opType": "DELETE", "cascadeLifecycle": true });
+        request["associations"].as_array_mut().unwrap().push(delete);
+    }
+    let results = &registry.ok("POST /associations:batchMutate", batch)["results"];
+    assert_eq!(results[0]["result"]["resourceName"], "t0");
+    assert_eq!(results[11]["error"]["error_code"], 42209);
+}
+
+#[test]
 fn the_contexts_whose_ids_one_record_keeps_are_limited() {
     let mut registry = Registry::default();
     let ids: BTreeMap<_, _> = (0..CONTEXTS_MAX).map(|number| (format!(":.c{number}:"), 1)).collect();

@@ -168,6 +168,10 @@ fn associate(
     old: Option<Association>,
     kind: Kind,
 ) -> Result<Option<Option<Version>>> {
+    let name = (&resource.name, &resource.namespace);
+    if current(call, resource).any(|it| (&it.key.resource_name, &it.key.resource_namespace) != name) {
+        return Err(invalid("resourceId", "belongs to a resource with another name or namespace"));
+    }
     if old.is_none() || kind == Kind::Create {
         change.fill_in(kind)?;
     }
