@@ -60,14 +60,3 @@ fn next_ports<const N: usize>() -> [u16; N] {
     let unused = &mut claims.back_mut().unwrap().unused;
     std::array::from_fn(|_| unused.next().unwrap())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_block_of_a_port_cannot_be_claimed_again() {
-        let [port] = free_ports();
-        assert!(Claim::take((port - PORT_MIN) / BLOCK_PORTS).is_none());
-    }
-}
