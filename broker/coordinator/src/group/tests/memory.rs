@@ -163,8 +163,8 @@ fn partitions_count_until_they_are_given_up() {
     let mut holders = 0..10;
     let refused = holders.find(|number| {
         let joined = limited.tell(&format!("beat member=A{number} topics=t{number}"));
-        let epoch = joined.split("epoch=").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or("0");
-        limited.tell(&format!("beat member=A{number} epoch={epoch} topics=none"));
+        // Each join and each change of a subscription raises the epoch.
+        limited.tell(&format!("beat member=A{number} epoch={} topics=", 2 + 2 * number));
         joined.contains("GROUP_MAX_SIZE_REACHED")
     });
     assert_eq!(refused, Some(3));
