@@ -35,7 +35,16 @@ struct Drive {
 impl Drive {
     fn of(id: DriveId) -> &'static Self {
         let mut drives = DRIVES.lock().unwrap_or_else(PoisonError::into_inner);
-        drives.entry(id).or_insert_with(|| Box::leak(Box::new(Self::new(Job::run))))
+        drives.entry(id).or_insert_with(|| Self::start(Job::run))
+    }
+
+    /// Each pool gets its first thread now. At a limit on threads, its first job could otherwise wait forever.
+    fn start(run: fn(Job)) -> &'static Self {
+        let drive: &'static Self = Box::leak(Box::new(Self::new(run)));
+        for pool in [&drive.urgent_writes, &drive.writes, &drive.reads, &drive.syncs] {
+            pool.ensure_thread();
+        }
+        drive
     }
 
     fn new(run: fn(Job)) -> Self {

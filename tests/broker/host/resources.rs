@@ -49,7 +49,6 @@ fn a_node_on_epoll_serves_when_it_can_start_no_further_thread() {
         let output = bench.args(["--topic", topic, "--bootstrap", broker.bootstrap()]).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     };
-    // Each pool gets its first thread.
     write_to("before");
 
     std::fs::write(group.members_file(), broker.pid().to_string()).unwrap();
