@@ -88,7 +88,9 @@ fn a_replicated_append_keeps_its_count_of_allocations() {
 fn large_batches_of_a_compacted_topic_are_written_once() {
     const BATCH_BYTES: u64 = 200_000;
     const BATCHES: u64 = 50;
-    let broker = Broker::start(one_core().property("log.cleanup.policy", "compact"));
+    // By default, one batch in flight leaves the drive headroom, and goes through the write-ahead log.
+    let sparing = one_core().property("thalweg.segment.direct.min.bytes", 30_000);
+    let broker = Broker::start(sparing.property("log.cleanup.policy", "compact"));
     create_topic(broker.bootstrap(), "t", 1);
     let mut client = Client::connect(broker.bootstrap());
     for _ in 0..BATCHES {
