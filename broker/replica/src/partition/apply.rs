@@ -102,7 +102,7 @@ impl Partition {
     /// Acknowledges and serves the batches that a majority has without this leader, whose own write is still in flight
     /// (docs/adr/0085). Returns false if `commit` is no news.
     pub fn apply_early(&mut self, commit: RaftIndex) -> bool {
-        // Nobody waits for a single batch of a mirror, and the controller applies its entries from Raft.
+        // A mirror has no producer that waits for a batch. The controller applies its entries from Raft.
         let has_clients = self.serves() && !self.is_mirror() && self.group != GroupId::CONTROLLER;
         if !has_clients || commit <= self.log.borrow().last_committed() {
             return false;
