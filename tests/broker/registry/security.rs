@@ -155,6 +155,11 @@ fn users_have_the_rights_of_their_topics() {
     assert!(mutate(admin, idle()).contains("salaries"));
     assert!(!mutate(reader, idle()).contains("salaries"));
 
+    it.code(admin, "PUT /config/orders-key", json!({ "alias": "salaries-value" }));
+    let denial = it.ask(reader, "GET /subjects/orders-key/versions", Value::Null);
+    assert_eq!(denial["error_code"], 40301);
+    assert!(!denial.to_string().contains("salaries"), "{denial}");
+
     it.operate("acl grant writer --topic salaries --operation write");
     it.operate("acl deny writer --topic salaries --operation describe");
     assert_eq!(it.code(writer, "POST /subjects/salaries-value/versions", json!({})), 40301);

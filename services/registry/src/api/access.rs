@@ -64,7 +64,12 @@ impl Call<'_> {
         if self.setting.rights.allow(operation, resource, name) {
             return Ok(());
         }
-        let message = format!("User is denied operation {operation:?} on {resource:?} '{name}'.");
+        // An alias or an association can lead to a topic that the request has not named.
+        let is_hidden =
+            resource == ResourceType::Topic && !self.setting.rights.allow(Operation::Describe, resource, name);
+        let target =
+            if is_hidden { "a Topic that it may not describe".to_owned() } else { format!("{resource:?} '{name}'") };
+        let message = format!("User is denied operation {operation:?} on {target}.");
         let denial = Denial { operation, resource, name: name.to_owned() };
         Err(Error { denial: Some(Box::new(denial)), ..Code::Denied.because(message) })
     }

@@ -92,6 +92,21 @@ fn deletes_within_a_batch_make_no_room_for_its_further_schemas() {
 }
 
 #[test]
+fn each_reference_counts_with_the_name_of_its_context() {
+    let referrer_bytes = |context: &str| {
+        let mut registry = Registry::default();
+        registry.register(&format!("{context}target"), json!({ "schema": "\"int\"" }));
+        let before = registry.state.size_bytes();
+
+        let references = vec![json!({ "name": "a", "subject": "target", "version": 1 }); 100];
+        registry.register(&format!("{context}referrer"), json!({ "schema": "\"long\"", "references": references }));
+        registry.state.size_bytes() - before
+    };
+    let long_context = format!(":.{}:", "c".repeat(200));
+    assert!(referrer_bytes(&long_context) >= referrer_bytes("") + 100 * 200);
+}
+
+#[test]
 fn the_contexts_whose_ids_one_record_keeps_are_limited() {
     let mut registry = Registry::default();
     let ids: BTreeMap<_, _> = (0..CONTEXTS_MAX).map(|number| (format!(":.c{number}:"), 1)).collect();

@@ -8,7 +8,7 @@ use super::{Described, Info, Query, Resource, TOPIC, answer_batch, invalid};
 use crate::api::lookup::Submitted;
 use crate::api::request::context_named;
 use crate::api::{Call, Response};
-use crate::error::{Result, refuse};
+use crate::error::{Code, Error, Result, refuse};
 use crate::model::lenient::or_default;
 use crate::model::{Association, AssociationKey, Deleted, Lifecycle, Mode, Record, Subject, Version};
 
@@ -184,6 +184,8 @@ fn associate(
     match &old {
         Some(old) if *old == new && !has_news => return Ok(None),
         Some(old) => check_update(old, &new, kind)?,
+        // The key lacks the resource's id, so this would replace the association of a namesake.
+        None if call.state.associations().contains_key(&new.key) => return Err(already_associated(&new.key)),
         None if new.frozen && call.state.mode_in_scope(subject) != Mode::Import => {
             let latest = call.state.live_versions(subject).next_back();
             if change.schema.is_none() && (kind == Kind::Create || latest.is_some()) {
@@ -281,13 +283,10 @@ fn require_rights(call: &Call<'_>, Association { key, .. }: &Association) -> Res
 }
 
 fn check_update(old: &Association, new: &Association, kind: Kind) -> Result<()> {
-    let AssociationKey { association_type, resource_name, subject, .. } = &old.key;
     if kind == Kind::Create {
-        refuse!(
-            ResourceAssociated,
-            "An association of type '{association_type}' already exists for resource '{resource_name}'"
-        );
+        return Err(already_associated(&old.key));
     }
+    let subject = &old.key.subject;
     if new.key.subject != *subject {
         return Err(invalid("subject", &format!("subject of association cannot be changed from '{subject}'")));
     }
@@ -295,6 +294,11 @@ fn check_update(old: &Association, new: &Association, kind: Kind) -> Result<()> 
         return Err(invalid("frozen", "frozen attribute of association cannot be changed"));
     }
     require_unfrozen(old)
+}
+
+fn already_associated(AssociationKey { association_type, resource_name, .. }: &AssociationKey) -> Error {
+    let message = format!("An association of type '{association_type}' already exists for resource '{resource_name}'");
+    Code::ResourceAssociated.because(message)
 }
 
 fn require_unfrozen(Association { key, frozen, .. }: &Association) -> Result<()> {
