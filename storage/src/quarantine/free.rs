@@ -25,10 +25,10 @@ pub async fn free_known(disk: &dyn Disk, entry: &Entry, serving: &LogRef) -> Res
         return Ok(());
     }
 
-    let mut comparison = Comparison { served: Served { log: serving, ahead: VecDeque::new() }, open: BTreeMap::new() };
+    let mut comparison = Comparison::new(serving);
     let mut remaining = BTreeSet::new();
-    let mut matched = VecDeque::new();
     let mut has_freed = false;
+    let mut has_hole = entry.has_hole(disk).await?;
     let mut outcome = Ok(());
 
     for base in entry.segments(disk).await? {
@@ -37,28 +37,27 @@ pub async fn free_known(disk: &dyn Disk, entry: &Entry, serving: &LogRef) -> Res
             continue;
         }
         remaining.insert(base);
-        let is_matched = match comparison.has_all(base, BatchReader::open(disk, &path, 0).await?).await {
-            Ok(is_matched) => is_matched || disk.has_planted(PlantedBug::EmptiedQuarantine),
+        let compared = comparison.has_all(base, BatchReader::open(disk, &path, 0).await?).await;
+        match compared {
+            Ok(is_matched) if is_matched || disk.has_planted(PlantedBug::EmptiedQuarantine) => {
+                comparison.matched.push_back(base);
+            }
+            Ok(_) => comparison.break_off(),
             // The remote store may be down, while later segments are local.
             Err(error) => {
                 outcome = Err(error);
-                false
+                comparison.break_off();
             }
-        };
-        matched.extend(is_matched.then_some(base));
+        }
 
-        while let Some(base) = matched.pop_front_if(|base| comparison.is_decided(*base)) {
-            if remaining.first() != Some(&base) {
+        while let Some(base) = comparison.pop_decided() {
+            if !has_hole && remaining.first() != Some(&base) {
                 entry.mark_hole(disk).await?;
+                has_hole = true;
             }
             remove_segment(disk, entry, base).await?;
             remaining.remove(&base);
             has_freed = true;
-        }
-        if !is_matched {
-            // The markers of the open transactions may be among the batches that were not compared.
-            matched.clear();
-            comparison.open.clear();
         }
     }
 
@@ -72,11 +71,17 @@ pub async fn free_known(disk: &dyn Disk, entry: &Entry, serving: &LogRef) -> Res
 /// Follows an entry's batches through the serving log.
 struct Comparison<'a> {
     served: Served<'a>,
+    /// Segments whose batches the serving log has. They wait for their transactions' markers.
+    matched: VecDeque<KafkaOffset>,
     /// The first segment of each transaction whose marker has not matched yet.
     open: BTreeMap<ProducerId, KafkaOffset>,
 }
 
-impl Comparison<'_> {
+impl<'a> Comparison<'a> {
+    fn new(log: &'a LogRef) -> Self {
+        Self { served: Served { log, ahead: VecDeque::new() }, matched: VecDeque::new(), open: BTreeMap::new() }
+    }
+
     /// False for a damaged segment too, whose further records are unknown.
     async fn has_all(&mut self, base: KafkaOffset, mut segment: BatchReader) -> Result<bool, StorageError> {
         self.served.ahead.clear();
@@ -93,9 +98,17 @@ impl Comparison<'_> {
         segment.has_only_zeros_left().await
     }
 
-    /// Whether all transactions in this segment have the same outcome in both logs.
-    fn is_decided(&self, base: KafkaOffset) -> bool {
-        self.open.values().all(|first| *first > base)
+    /// The next matched segment whose transactions all have the same outcome in both logs.
+    fn pop_decided(&mut self) -> Option<KafkaOffset> {
+        self.matched.pop_front_if(|base| self.open.values().all(|first| first > base))
+    }
+
+    /// Keeps the segments of open transactions. Their markers may be among the batches that were not compared.
+    fn break_off(&mut self) {
+        if let Some(first_open) = self.open.values().min() {
+            self.matched.retain(|base| base < first_open);
+        }
+        self.open.clear();
     }
 }
 

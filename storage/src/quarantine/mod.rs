@@ -65,9 +65,6 @@ impl Entry {
     }
 
     async fn mark_hole(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        if self.has_hole(disk).await? {
-            return Ok(());
-        }
         // An empty file needs no block, so a full drive takes it.
         write(disk, &self.dir.join(HOLE_FILE), Vec::new()).await
     }
