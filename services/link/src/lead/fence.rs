@@ -16,7 +16,7 @@ use crate::remote::{self, FenceOrder};
 use crate::{Error, Result, Site, SourceCluster};
 
 const NO_FENCES: &str = "only a Thalweg cluster can be fenced; stop its producers, and delete the link";
-const NO_RIGHT: &str = "the link's user needs ALTER on the cluster there";
+const NO_RIGHT: &str = "the link's user needs DESCRIBE and ALTER on the cluster there";
 
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     loop {
