@@ -1,0 +1,229 @@
+//! The gaps and the records of forks.
+
+use super::*;
+
+const ID: Uuid = Uuid::from_u128(1);
+const FIRST: PartitionIndex = PartitionIndex(0);
+
+fn cluster(level: ClusterLevel) -> ClusterImage {
+    let mut image = ClusterImage { level, ..ClusterImage::default() };
+    let endpoints = Vec::new();
+    image.apply(Command::RegisterBroker { node_id: 1, endpoints, rack: None, rpc: None, directory_id: ID }).unwrap();
+    image
+}
+
+fn with_topic(level: ClusterLevel) -> ClusterImage {
+    let mut image = cluster(level);
+    image.create_topic("t".to_owned(), ID, false, vec![vec![1]; 2], BTreeMap::new()).unwrap();
+    image
+}
+
+fn info(image: &ClusterImage) -> &PartitionInfo {
+    image.topic("t").unwrap().partition(FIRST).unwrap()
+}
+
+/// Returns the command that ends the recovery.
+fn begin_recovery(image: &mut ClusterImage, offset: i64, from_store: bool) -> Command {
+    let assigned = info(image).assigned;
+    let recover =
+        Command::RecoverPartition { id: ID, partition: 0, node_id: 1, directory_id: ID, assigned, term: 1, from_store };
+    image.apply(recover).unwrap();
+
+    let step = ForkStep::Recovery {
+        id: ID,
+        partition: 0,
+        incarnation: info(image).recovery.incarnation.0,
+        offset,
+        shared: None,
+    };
+    Command::Fork { step, known_epoch: 0, date_ms: 0 }
+}
+
+fn recover(image: &mut ClusterImage, offset: i64) -> ForkNumber {
+    let fork = begin_recovery(image, offset, false);
+    image.apply(fork).unwrap();
+    image.last_fork()
+}
+
+fn offsets_after(image: &ClusterImage, number: ForkNumber) -> Vec<i64> {
+    image.forks_after(number).map(|forked| forked.offset.0).collect()
+}
+
+#[test]
+fn a_recovered_partition_stays_closed_until_its_one_fork_is_recorded() {
+    let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+    let fork = begin_recovery(&mut image, 7, true);
+    image.apply(fork.clone()).unwrap();
+    assert!(info(&image).forks.is_empty(), "the store may have more records");
+
+    let incarnation = info(&image).recovery.incarnation.0;
+    image.apply(Command::ResumePartition { id: ID, partition: 0, incarnation }).unwrap();
+    assert!(info(&image).recovery.is_closed());
+    for _ in 0..2 {
+        image.apply(fork.clone()).unwrap();
+    }
+    assert!(!info(&image).recovery.is_closed());
+    assert_eq!(info(&image).forks.iter().map(|fork| fork.epoch.0).collect::<Vec<_>>(), [10_000]);
+    assert_eq!(offsets_after(&image, ForkNumber::NONE), [7]);
+}
+
+#[test]
+fn a_kept_log_shares_nothing_after_a_fork_that_it_has_missed() {
+    let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+    let first = recover(&mut image, 5);
+    let shared = |start: i64, end: i64, epoch: i32| {
+        info(&image).forks.shared_with(KafkaOffset(start)..KafkaOffset(end), LeaderEpoch(epoch)).0
+    };
+    assert_eq!([shared(0, 10, 1), shared(0, 3, 1), shared(7, 10, 1)], [5, 3, 7]);
+    assert_eq!([shared(0, 10, 10_000), shared(10, 10, -1)], [10, 10]);
+
+    let mut second = begin_recovery(&mut image, 10, false);
+    if let Command::Fork { step: ForkStep::Recovery { shared, .. }, .. } = &mut second {
+        *shared = Some(5);
+    }
+    image.apply(second).unwrap();
+    assert_eq!(offsets_after(&image, first), [5]);
+
+    let stored = serde_json::to_string(info(&image).forks.last().unwrap()).unwrap();
+    let fork: Fork = serde_json::from_str(&stored).unwrap();
+    assert_eq!((fork.offset.0, fork.kept_end.0), (5, 10));
+}
+
+/// Each fork has its cause, its offset, the known epoch before it, and its first epoch.
+fn forks(all: &[(ForkCause, i64, i32, i32)]) -> Forks {
+    let mut forks = Forks::default();
+    for (number, (cause, offset, known_epoch, epoch)) in (1..).zip(all.iter().copied()) {
+        forks.push(
+            ForkRecord { number: ForkNumber(number), offset, kept_end: None, epoch, known_epoch, cause, date_ms: 0 }
+                .into(),
+        );
+    }
+    forks
+}
+
+#[test]
+fn a_missing_epoch_is_valid_up_to_where_its_history_left() {
+    use ForkCause::{Failback, Failover, Recovery, Restore};
+
+    let healthy = forks(&[]);
+    let rehearsal = [(Failover, 10, 1000, 500_000), (Failback, 10, 500_001, 510_001)];
+    let followed = forks(&rehearsal);
+    let failed_over = forks(&[rehearsal.as_slice(), &[(Failover, 20, 510_001, 600_000)]].concat());
+    let restored = forks(&[(Restore, 20, 3, 600_000)]);
+    let idle_standby = forks(&[(Failover, 20, 301_000, 600_000)]);
+    let revived = forks(&[(Recovery, 5, 0, 10_000), (Recovery, 5, 3, 20_000)]);
+
+    for (forks, epoch, around, offset, situation) in [
+        (&healthy, 1, 0..2, None, "an election without writes"),
+        (&followed, 500_000, 0..510_001, Some(10), "a rehearsal"),
+        (&followed, 500_001, 0..510_001, Some(10), "an election in it"),
+        (&followed, 1, 0..2, None, "the source's election without writes"),
+        (&followed, 10_000, 0..10_001, None, "the same after its recovery"),
+        (&followed, 510_001, 0..510_002, None, "the mirror's election"),
+        (&failed_over, 500_000, 0..600_000, Some(10), "a rehearsal before a failover"),
+        (&failed_over, 1, 0..600_000, Some(20), "the source after that failover's cut"),
+        (&failed_over, 510_001, 0..600_000, Some(20), "the mirror's leader between the two"),
+        (&restored, 4, 3..600_000, Some(20), "the lost original after the cut"),
+        (&restored, 500_000, 3..600_000, Some(0), "another restore"),
+        (&restored, 599_999, 3..600_000, Some(20), "the start of the restored history"),
+        (&idle_standby, 300_000, 0..600_000, Some(20), "a source that had no writes since its own fork"),
+        (&idle_standby, 500_000, 0..600_000, Some(0), "another standby"),
+        (&revived, 10_000, 3..20_000, Some(5), "a kept log that has missed a fork"),
+    ] {
+        let found = forks.offset_of_missing(LeaderEpoch(epoch), LeaderEpoch(around.start)..LeaderEpoch(around.end));
+        assert_eq!(found, offset.map(KafkaOffset), "{situation}");
+    }
+}
+
+#[test]
+fn level_6_records_no_forks() {
+    let mut image = with_topic(ClusterLevel::IDENTITIES);
+    begin_recovery(&mut image, 7, false);
+    assert!(!info(&image).recovery.is_closed());
+}
+
+#[test]
+fn the_limit_never_raises_the_offset_that_a_reader_is_given() {
+    let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+    let offsets = [30, 10, 20, 40, 50, 60, 70, 80, 90, 100, 110, 120];
+    let numbers = offsets.map(|offset| recover(&mut image, offset));
+
+    assert_eq!(info(&image).forks.iter().count(), FORKS_PER_PARTITION_MAX);
+    let given = numbers.map(|number| offsets_after(&image, number).first().copied().unwrap_or(-1));
+    assert_eq!(given, [10, 10, 10, 10, 60, 70, 80, 90, 100, 110, 120, -1]);
+}
+
+#[test]
+fn forks_are_in_snapshots_and_go_with_their_topic() {
+    let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+    let number = recover(&mut image, 7);
+    begin_recovery(&mut image, 5, false);
+
+    let mut restored = ClusterImage::default();
+    for record in image.records() {
+        restored.restore(serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap());
+    }
+    assert_eq!(info(&restored), info(&image));
+    assert_eq!(restored.last_fork(), number);
+
+    restored.delete_topic(ID).unwrap();
+    assert_eq!(restored.last_fork(), ForkNumber::NONE);
+}
+
+/// Restores a cut with this epoch, so many seconds after the clock's start. Returns the first epoch.
+fn restore(image: &mut ClusterImage, known_epoch: i32, seconds: i64) -> i32 {
+    image.remote.restoring = Some(1);
+    let create = RemoteCommand::CreateTopic {
+        name: "t".to_owned(),
+        id: ID,
+        assignments: vec![vec![1]; 2],
+        configs: BTreeMap::new(),
+        origin: Origin { seed: 1, ends: vec![4, 9], epoch: known_epoch },
+    };
+    let command = image.forking(create.into(), (CLOCK_START_SECONDS + seconds) * 1000);
+    for _ in 0..2 {
+        image.apply(command.clone()).unwrap();
+    }
+
+    assert_eq!(offsets_after(image, ForkNumber::NONE), [4, 9]);
+    assert_eq!(info(image).forks.iter().count(), 1);
+
+    let epoch = info(image).forks.last().unwrap().epoch;
+    let origin = image.topic("t").unwrap().origin.as_ref().unwrap();
+    assert_eq!(origin.start_term().next().leader_epoch(), epoch);
+    epoch.0
+}
+
+#[test]
+fn two_restores_of_one_cut_have_different_epochs() {
+    let epochs = |known_epoch, times: [i64; 3]| {
+        times.map(|seconds| restore(&mut cluster(ClusterLevel::SAFEGUARDS), known_epoch, seconds))
+    };
+    assert_eq!(epochs(3, [-5, 1_000_000, 1_000_060]), [20_000, 1_000_000, 1_000_060]);
+    // The cut is of a history that has just begun.
+    assert_eq!(epochs(1_000_000, [1_000_030, 1_000_031, 1_000_090]), [1_010_030, 1_010_031, 1_010_090]);
+}
+
+#[test]
+fn a_restore_begins_above_the_forks_of_deleted_topics() {
+    let mut image = cluster(ClusterLevel::SAFEGUARDS);
+    assert_eq!(restore(&mut image, 1_000_000, 1_000_030), 1_010_030);
+    image.apply(Command::DeleteTopic { id: ID }).unwrap();
+
+    let mut from_snapshot = ClusterImage::default();
+    image.records().for_each(|record| from_snapshot.restore(record));
+    assert_eq!(restore(&mut from_snapshot, 3, 1_000_060), 1_011_030);
+}
+
+#[test]
+fn a_partition_that_is_added_after_a_restore_shares_no_epoch_with_the_original() {
+    let mut image = cluster(ClusterLevel::SAFEGUARDS);
+    restore(&mut image, 3, 1_000_000);
+    let followed = image.last_fork();
+    image.apply(Command::AddPartitions { id: ID, existing: 2, assignments: vec![vec![1]] }).unwrap();
+
+    let added = &image.topic("t").unwrap().partition(PartitionIndex(2)).unwrap().forks;
+    assert_eq!(added.offset_after_epoch(LeaderEpoch(0)), Some(KafkaOffset::ZERO));
+    assert_eq!(added.last().unwrap().epoch, LeaderEpoch(1_000_000));
+    assert_eq!(image.last_fork(), followed, "no member is fenced again");
+}
