@@ -26,7 +26,7 @@ pub(crate) const REASONS_MAX: usize = 100;
 pub(crate) const BODY_BYTES_MAX: usize = 2 * SCHEMA_BYTES_MAX;
 /// The values in a request or a record. Metadata and rules within [`SCHEMA_BYTES_MAX`] have at most 140 000.
 pub(crate) const JSON_VALUES_MAX: usize = 200_000;
-/// The schemas that one request registers, as records or in memory. Each can inherit megabytes that the request does not hold.
+/// The records of one request, and the memory of its schemas. A small request can inherit megabytes, or delete many versions.
 pub(crate) const CHANGE_BYTES_MAX: usize = 32 << 20;
 /// The associations in the response of a batch endpoint.
 pub(crate) const BATCH_RESULTS_MAX: usize = 100_000;
@@ -38,6 +38,8 @@ pub(crate) const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// All responses in memory.
 pub(crate) const RESPONSES_BYTES_MAX: usize = 128 << 20;
 
+/// A read that looks at more versions starts again on a worker.
+pub(crate) const INLINE_VISITS_MAX: usize = 500;
 /// The threads that decide long requests, and wait for decoders.
 pub(crate) const WORKERS: usize = 2;
 

@@ -12,10 +12,10 @@ use thalweg_service::http::SMALL_BODY_BYTES;
 use thalweg_service::workers::Workers;
 use thalweg_service::{Broker, Caller, Event};
 
-use crate::api::{self, Class, Outcome, Request, Response, Setting};
+use crate::api::{self, Class, Outcome, Request, Response, Setting, Visits};
 use crate::error::{Code, Error, Result};
-use crate::limits::{HIT_TIMEOUT, LEASE, READ_TIMEOUT, WORKERS, WRITE_TIMEOUT};
-use crate::model::Subject;
+use crate::limits::{HIT_TIMEOUT, INLINE_VISITS_MAX, LEASE, READ_TIMEOUT, WORKERS, WRITE_TIMEOUT};
+use crate::model::{State, Subject};
 use crate::store::{Appended, Snapshot, Store};
 use crate::validation::Validators;
 
@@ -175,26 +175,48 @@ impl Service {
     }
 
     async fn decide(self: &Arc<Self>, asked: &Arc<Asked>, snapshot: Arc<Snapshot>) -> Result<Outcome> {
-        if !asked.request.needs_worker() {
-            return self.decide_here(asked, &snapshot);
-        }
-        let (service, asked) = (Arc::clone(self), Arc::clone(asked));
-        self.workers.run(move || service.decide_here(&asked, &snapshot)).await
-    }
-
-    fn decide_here(&self, asked: &Asked, snapshot: &Snapshot) -> Result<Outcome> {
-        self.with_setting(&asked.caller, snapshot, |setting| api::answer(&asked.request, &snapshot.state, setting))
+        self.run(asked, snapshot, api::answer).await
     }
 
     /// The schema that a request by id or GUID responds with.
     pub(crate) async fn source(self: &Arc<Self>, asked: Asked) -> Result<Source> {
         let asked = Arc::new(asked);
         self.read(&asked).await?;
-        let snapshot = self.store.snapshot();
-        self.with_setting(&asked.caller, &snapshot, |setting| api::source(&asked.request, &snapshot.state, setting))
+        self.run(&asked, self.store.snapshot(), api::source).await
     }
 
-    fn with_setting<T>(&self, caller: &Caller, snapshot: &Snapshot, run: impl FnOnce(&Setting<'_>) -> T) -> T {
+    /// Runs a short request on this thread, and any other on a worker.
+    async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        asked: &Arc<Asked>,
+        snapshot: Arc<Snapshot>,
+        handler: fn(&Request, &State, &Setting<'_>) -> Result<T>,
+    ) -> Result<T> {
+        if !asked.request.needs_worker() {
+            let inline = self.with_setting(&asked.caller, &snapshot, INLINE_VISITS_MAX, |setting| {
+                let result = handler(&asked.request, &snapshot.state, setting);
+                (!setting.visits.are_used_up()).then_some(result)
+            });
+            if let Some(result) = inline {
+                return result;
+            }
+        }
+
+        let (service, asked) = (Arc::clone(self), Arc::clone(asked));
+        let on_worker = move || {
+            let handle = |setting: &Setting<'_>| handler(&asked.request, &snapshot.state, setting);
+            service.with_setting(&asked.caller, &snapshot, usize::MAX, handle)
+        };
+        self.workers.run(on_worker).await
+    }
+
+    fn with_setting<T>(
+        &self,
+        caller: &Caller,
+        snapshot: &Snapshot,
+        visits_max: usize,
+        run: impl FnOnce(&Setting<'_>) -> T,
+    ) -> T {
         let host = self.broker.host();
         run(&Setting {
             decoders: &host.decoders().registry,
@@ -204,6 +226,7 @@ impl Service {
             now_ms: host.date_ms(),
             state_bytes_max: self.store.state_bytes_max,
             id_gap: self.store.id_gap(snapshot),
+            visits: Visits::at_most(visits_max),
         })
     }
 

@@ -159,6 +159,22 @@ fn users_have_the_rights_of_their_topics() {
     let denial = it.ask(reader, "GET /subjects/orders-key/versions", Value::Null);
     assert_eq!(denial["error_code"], 40301);
     assert!(!denial.to_string().contains("salaries"), "{denial}");
+    let config = |user| it.ask(user, "GET /config/orders-key", Value::Null).to_string();
+    assert_eq!((config(admin).contains("salaries"), config(reader).contains("salaries")), (true, false));
+
+    let associate = |user, topic: &str, subject: &str| {
+        let change = json!({ "associationType": "key", "subject": subject, "lifecycle": "WEAK" });
+        let body = json!({ "resourceName": topic, "resourceNamespace": "n", "associations": [change] });
+        it.ask(user, &format!("PUT /associations/resources/id-of-{topic}"), body).to_string()
+    };
+    assert!(associate(admin, "merger", "orders-value").contains("merger"));
+    for line in ["GET /associations/subjects/orders-value", "GET /schemas?resourceType=topic"] {
+        let names_it = |user| it.ask(user, line, Value::Null).to_string().contains("merger");
+        assert_eq!((names_it(admin), names_it(reader)), (true, false), "{line}");
+    }
+    assert!(associate(admin, "orders", "salaries-value").contains("salaries"));
+    let refusal = associate(writer, "orders", "orders-value");
+    assert!(refusal.contains("40301") && !refusal.contains("salaries"), "{refusal}");
 
     it.operate("acl grant writer --topic salaries --operation write");
     it.operate("acl deny writer --topic salaries --operation describe");

@@ -1,5 +1,6 @@
 //! Rights and modes. A subject has the access rules of its topic, and a context those of the cluster.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 
 use thalweg_model::security::acl::{Operation, ResourceType};
@@ -7,15 +8,49 @@ use thalweg_service::Denial;
 
 use super::Call;
 use crate::error::{Code, Error, Result, refuse};
-use crate::limits::IMPORTS_MAX;
-use crate::model::{Place, Subject};
+use crate::model::{Association, Config, Place, Subject};
+
+/// The versions that a request may still look at, in its search for one that the user may read.
+pub(crate) struct Visits(Cell<usize>);
+
+impl Visits {
+    pub(crate) const fn at_most(count: usize) -> Self {
+        Self(Cell::new(count))
+    }
+
+    /// If so, the request's outcome is void.
+    pub(crate) const fn are_used_up(&self) -> bool {
+        self.0.get() == 0
+    }
+
+    pub(super) fn take(&self) -> bool {
+        self.0.update(|left| left.saturating_sub(1));
+        !self.are_used_up()
+    }
+}
 
 impl Call<'_> {
     pub(super) fn may_see(&self, subject: &Subject) -> bool {
-        self.setting.rights.allow(Operation::Describe, ResourceType::Topic, subject.topic())
+        self.may_see_topic(subject.topic())
+    }
+
+    /// An association names a topic besides its subject.
+    pub(super) fn may_see_association(&self, Association { key, .. }: &Association) -> bool {
+        self.may_see(&key.subject) && self.may_see_topic(&key.resource_name)
+    }
+
+    fn may_see_topic(&self, topic: &str) -> bool {
+        self.setting.rights.allow(Operation::Describe, ResourceType::Topic, topic)
+    }
+
+    /// The config without an alias that names a hidden subject.
+    pub(super) fn shown_config(&self, scope: &Subject, mut config: Config) -> Config {
+        config.alias.take_if(|alias| !alias.is_empty() && !self.may_see(&scope.sibling(alias)));
+        config
     }
 
     /// Who may see a schema may also read those that it refers to, because it is useless without them.
+    /// False once the request has used up its visits.
     pub(super) fn may_read(&self, subject: &Subject, version: i32) -> bool {
         if self.may_see(subject) {
             return true;
@@ -25,17 +60,17 @@ impl Call<'_> {
         let (mut seen, mut queue) = (HashSet::<Place>::new(), vec![(subject.clone(), version)]);
         while let Some(place) = queue.pop() {
             for (referrer, version) in self.state.referrers(&place) {
+                if !self.setting.visits.take() {
+                    return false;
+                }
                 let place = (referrer.clone(), version.number);
-                if hidden.contains(&place) || seen.contains(&place) {
+                if hidden.contains(&place) || !seen.insert(place.clone()) {
                     continue;
                 }
                 if self.may_see(referrer) {
                     return true;
                 }
-                if seen.len() < IMPORTS_MAX {
-                    seen.insert(place.clone());
-                    queue.push(place);
-                }
+                queue.push(place);
             }
         }
         hidden.extend(seen);
@@ -65,8 +100,7 @@ impl Call<'_> {
             return Ok(());
         }
         // An alias or an association can lead to a topic that the request has not named.
-        let is_hidden =
-            resource == ResourceType::Topic && !self.setting.rights.allow(Operation::Describe, resource, name);
+        let is_hidden = resource == ResourceType::Topic && !self.may_see_topic(name);
         let target =
             if is_hidden { "a Topic that it may not describe".to_owned() } else { format!("{resource:?} '{name}'") };
         let message = format!("User is denied operation {operation:?} on {target}.");

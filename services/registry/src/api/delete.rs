@@ -97,7 +97,7 @@ impl Call<'_> {
                 "Subject '{subject}' was not deleted first before being permanently deleted"
             );
         } else {
-            numbers.iter().rev().for_each(|number| self.write(Record::HardDelete((subject.clone(), *number))));
+            self.write_all(numbers.iter().rev().map(|number| Record::HardDelete((subject.clone(), *number))))?;
             self.drop_settings_if_empty(subject);
         }
         Ok(numbers)

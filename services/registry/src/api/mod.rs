@@ -22,12 +22,14 @@ use std::collections::HashSet;
 use thalweg_decoder::{Pool, Source};
 use thalweg_model::security::acl::Rights;
 
+pub(crate) use self::access::Visits;
 pub(crate) use self::request::Request;
 pub(crate) use self::routes::Class;
 #[cfg(test)]
 pub(crate) use self::routes::ROUTES;
 pub(crate) use self::view::Response;
 use crate::error::{Result, refuse};
+use crate::limits::CHANGE_BYTES_MAX;
 use crate::model::{Encoded, IdGap, Place, Record, State, Version};
 use crate::sources;
 
@@ -41,6 +43,7 @@ pub(crate) struct Setting<'a> {
     pub(crate) state_bytes_max: usize,
     /// Present if the state ends at a fork.
     pub(crate) id_gap: Option<IdGap>,
+    pub(crate) visits: Visits,
 }
 
 pub(crate) struct Outcome {
@@ -133,6 +136,18 @@ impl<'a> Call<'a> {
         self.state.to_mut().apply(record);
         self.grown_bytes += self.state.size_bytes().saturating_sub(before_bytes);
         self.hidden.get_mut().clear();
+    }
+
+    /// Writes records whose number the state decides, and not the request.
+    fn write_all(&mut self, records: impl IntoIterator<Item = Record>) -> Result<()> {
+        for record in records {
+            if self.change.size_bytes > CHANGE_BYTES_MAX {
+                let limit_mib = CHANGE_BYTES_MAX >> 20;
+                refuse!(SchemaTooLarge, "The request's records exceed {limit_mib} MiB: delete fewer items at a time.");
+            }
+            self.write(record);
+        }
+        Ok(())
     }
 
     fn note(&mut self, name: &'static str, value: impl ToString) {

@@ -69,7 +69,7 @@ impl Call<'_> {
     /// The first use that the user may read, preferably a live one.
     fn pick<'s>(&self, uses: impl Iterator<Item = Found<'s>>, key: impl std::fmt::Display) -> Result<Found<'s>> {
         let (mut deleted, mut hidden) = (None, None);
-        for (subject, version) in uses {
+        for (subject, version) in uses.take_while(|_| self.setting.visits.take()) {
             if version.is_deleted && deleted.is_some() {
                 continue;
             }

@@ -32,7 +32,8 @@ impl Call<'_> {
 
     fn own_config(&self, scope: &Subject) -> Option<Config> {
         let own = self.state.configs().get(scope).map(|config| Config::clone(config));
-        own.or_else(|| is_top(scope).then(Config::default)).map(with_level)
+        let own = own.or_else(|| is_top(scope).then(Config::default))?;
+        Some(self.shown_config(scope, with_level(own)))
     }
 
     fn own_mode(&self, scope: &Subject) -> Option<Mode> {
@@ -52,7 +53,8 @@ fn with_level(config: Config) -> Config {
 pub(super) fn config(call: &mut Call<'_>) -> Result<Response> {
     let scope = call.readable_scope()?;
     if call.request.flag("defaultToGlobal") {
-        return Response::json(&with_level(Config::clone(&call.state.config_in_scope(&scope))));
+        let nearest = with_level(Config::clone(&call.state.config_in_scope(&scope)));
+        return Response::json(&call.shown_config(&scope, nearest));
     }
     let Some(config) = call.own_config(&scope) else {
         refuse!(NoConfig, "Subject '{scope}' does not have subject-level compatibility configured");
@@ -85,9 +87,9 @@ pub(super) fn set_config(call: &mut Call<'_>) -> Result<Response> {
         call.require(Operation::AlterConfigs, &scope.sibling(alias))?;
     }
     call.require_writable(&scope)?;
-    let mut members = members_of(&config);
+    let mut members = members_of(&call.shown_config(&scope, config.clone()));
     // Metadata can be sensitive.
-    let plain: Map<_, _> = members.clone().into_iter().filter(|(_, value)| !value.is_object()).collect();
+    let plain: Map<_, _> = members_of(&config).into_iter().filter(|(_, value)| !value.is_object()).collect();
     call.note("config", Value::Object(plain));
     call.write(Record::Config(scope, Some(config)));
     if let Some(level) = members.remove(LEVEL) {
@@ -157,8 +159,7 @@ fn clear(call: &mut Call<'_>, scope: &Subject) -> Result<()> {
     }
     let deleted: Vec<Place> = call.state.places_in(scope, Deleted::Only).collect();
     deleted.iter().try_for_each(|place| call.require_unreferenced(place, Deleted::Included, Some(scope)))?;
-    deleted.into_iter().rev().for_each(|place| call.write(Record::HardDelete(place)));
-    Ok(())
+    call.write_all(deleted.into_iter().rev().map(Record::HardDelete))
 }
 
 pub(super) fn delete_mode(call: &mut Call<'_>) -> Result<Response> {
@@ -169,6 +170,6 @@ pub(super) fn delete_mode(call: &mut Call<'_>) -> Result<Response> {
     }
     let goes = |subject: &&Subject| **subject == scope || is_recursive && subject.context() == scope;
     let subjects: Vec<Subject> = call.state.modes().keys().filter(goes).cloned().collect();
-    subjects.into_iter().for_each(|subject| call.write(Record::Mode(subject, None)));
+    call.write_all(subjects.into_iter().map(|subject| Record::Mode(subject, None)))?;
     mode_response(old)
 }

@@ -24,6 +24,11 @@ fn weak_associations_share_a_subject_and_keep_it() {
     registry.refuses(40903, "POST /associations", of("a", json!({ "subject": "t" })));
     let impostor = with(of("c", json!({ "subject": "s", "associationType": "key" })), json!({ "resourceId": "a" }));
     registry.refuses(42212, "POST /associations", impostor);
+    let by_both = json!({ "requests": [{ "resourceName": "c", "resourceNamespace": "n", "resourceId": "a" }] });
+    assert_eq!(
+        registry.ok("POST /associations:batchGet", by_both)["results"][0]["result"]["associations"],
+        Value::Null
+    );
     let namesake = with(of("a", json!({ "subject": "s" })), json!({ "resourceId": "other" }));
     registry.refuses(40903, "POST /associations", namesake);
     registry.refuses(40904, "DELETE /subjects/s", Value::Null);

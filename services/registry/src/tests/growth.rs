@@ -92,6 +92,23 @@ fn deletes_within_a_batch_make_no_room_for_its_further_schemas() {
 }
 
 #[test]
+fn a_delete_stops_at_the_limit_of_its_records() {
+    let mut registry = Registry::default();
+    let subject = "\"".repeat(1000);
+    let count = CHANGE_BYTES_MAX / 2000;
+    for version in 1..=count {
+        let key = json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 }).to_string();
+        let value = json!({ "id": 1, "schema": "\"int\"", "deleted": true }).to_string();
+        registry.state.read(key.as_bytes(), Some(value.as_bytes()), NOW_MS, 0).unwrap();
+    }
+
+    let path = format!("/subjects/{}", "%22".repeat(1000));
+    registry.refuses(42209, &format!("DELETE {path}?permanent=true"), Value::Null);
+    registry.refuses(42209, "PUT /mode", json!({ "mode": "IMPORT" }));
+    registry.delete(&format!("{path}/versions/{count}?permanent=true"));
+}
+
+#[test]
 fn each_reference_counts_with_the_name_of_its_context() {
     let referrer_bytes = |context: &str| {
         let mut registry = Registry::default();

@@ -31,6 +31,7 @@ fn decide(state: &State, line: &str, body: &Value, state_bytes_max: usize) -> Ou
         now_ms: NOW_MS,
         state_bytes_max,
         id_gap: None,
+        visits: api::Visits::at_most(usize::MAX),
     };
     let outcome = Request::new(method, path, query).and_then(|mut request| {
         request.body = body.to_string().into();

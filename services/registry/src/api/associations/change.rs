@@ -111,8 +111,8 @@ pub(in crate::api) fn mutate_batch(call: &mut Call<'_>) -> Result<Response> {
 pub(in crate::api) fn delete(call: &mut Call<'_>) -> Result<Response> {
     let id = call.request.parameter(0);
     let query = Query::of(call, Resource { id: id.to_owned(), ..Resource::default() })?;
-    let found: Vec<_> = query.run(call).cloned().collect();
-    if found.is_empty() {
+    let found: Vec<_> = query.matches(call).cloned().collect();
+    if !found.iter().any(|it| call.may_see_association(it)) {
         refuse!(NoAssociation, "Association for '{id}' not found.");
     }
     let cascades = call.request.flag("cascadeLifecycle");
@@ -145,7 +145,7 @@ fn apply(call: &mut Call<'_>, changes: Changes, kind: Option<Kind>) -> Result<De
         }
         let info = |it: &Association| match changed.iter().rfind(|(side, _)| *side == it.key.association_type) {
             Some((_, schema)) => Some(Info::of(it, schema.as_ref())),
-            None => (kind.is_none() && call.may_see(&it.key.subject)).then(|| Info::of(it, None)),
+            None => (kind.is_none() && call.may_see_association(it)).then(|| Info::of(it, None)),
         };
         Ok(current(call, &resource).filter(|_| !is_dry).filter_map(info).collect())
     })?;
@@ -172,6 +172,7 @@ fn associate(
     if current(call, resource).any(|it| (&it.key.resource_name, &it.key.resource_namespace) != name) {
         return Err(invalid("resourceId", "belongs to a resource with another name or namespace"));
     }
+    old.iter().try_for_each(|old| require_rights(call, old))?;
     if old.is_none() || kind == Kind::Create {
         change.fill_in(kind)?;
     }
@@ -336,7 +337,7 @@ fn dissociate(call: &mut Call<'_>, old: Association, cascades: bool) -> Result<(
     let subject = old.key.subject.clone();
     call.note("topic", &old.key.resource_name);
     call.note("subject", &subject);
-    call.write(Record::Association(old.key, None));
+    call.write_all([Record::Association(old.key, None)])?;
     if cascades && old.lifecycle == Lifecycle::Strong && call.state.mode_in_scope(&subject) != Mode::Import {
         call.require(Operation::Delete, &subject)?;
         call.delete_subject(&subject, false)?;

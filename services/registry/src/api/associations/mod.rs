@@ -59,22 +59,23 @@ impl Query {
         })
     }
 
-    /// An id takes precedence over a name.
+    /// The matches that the user may see.
     fn run<'a>(&'a self, call: &'a Call<'_>) -> impl Iterator<Item = &'a Association> {
+        self.matches(call).filter(|it| call.may_see_association(it))
+    }
+
+    /// A name counts beside an id, because anybody may have used that id first.
+    fn matches<'a>(&'a self, call: &'a Call<'_>) -> impl Iterator<Item = &'a Association> {
         let Resource { name, namespace, id, .. } = &self.resource;
-        let name = Some(name).filter(|name| id.is_empty() && !name.is_empty() && *name != ANY);
+        let name = Some(name).filter(|name| !name.is_empty() && *name != ANY);
         let first = AssociationKey { resource_name: name.cloned().unwrap_or_default(), ..AssociationKey::default() };
         let named = call.state.associations().range(first..).map(|(_, association)| &**association);
         named.take_while(move |it| name.is_none_or(|name| it.key.resource_name == *name)).filter(move |it| {
-            let is_it = match id.as_str() {
-                "" => ["", ANY, &it.key.resource_namespace].contains(&namespace.as_str()),
-                id => it.resource_id == id,
-            };
-            is_it
+            ["", &it.resource_id].contains(&id.as_str())
+                && ["", ANY, &it.key.resource_namespace].contains(&namespace.as_str())
                 && it.key.resource_type == self.resource.kind()
                 && (self.association_types.is_empty() || self.association_types.contains(&it.key.association_type))
                 && self.lifecycle.is_none_or(|lifecycle| lifecycle == it.lifecycle)
-                && call.may_see(&it.key.subject)
         })
     }
 }
@@ -204,6 +205,7 @@ impl<'a> Filter<'a> {
             for (key, association) in call.state.associations() {
                 if kind.is_none_or(|kind| kind == key.resource_type)
                     && (types.is_empty() || types.contains(key.association_type.as_str()))
+                    && call.may_see_association(association)
                 {
                     by_subject.entry(&key.subject).or_default().push(&**association);
                 }
