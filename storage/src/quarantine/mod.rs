@@ -156,14 +156,14 @@ pub(crate) async fn admit(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageEr
     Ok(true)
 }
 
-/// Like [`admit`] for a directory whose log is lost, and offers it unless an offered entry reaches as far.
+/// Like [`admit`] for a directory whose log is lost, and offers it unless an offered entry covers it.
 pub(crate) async fn admit_and_offer(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let Some((log_dir, name)) = dir.parent().zip(dir.file_name()) else { return Ok(()) };
     let Some(span) = span_of(disk, dir).await? else { return admit(disk, dir).await.map(drop) };
 
     let offered = offered_in(log_dir, name);
-    let reaches_as_far = span_of(disk, &offered.dir).await?.is_some_and(|other| other.rank() >= span.rank());
-    if reaches_as_far && offered.topic_id(disk).await == topic_id_in(disk, dir).await {
+    let is_covered = span_of(disk, &offered.dir).await?.is_some_and(|other| other.covers(span));
+    if is_covered && offered.topic_id(disk).await == topic_id_in(disk, dir).await {
         return admit(disk, dir).await.map(drop);
     }
     report(&move_to_offered(disk, dir, log_dir, name).await?);

@@ -35,6 +35,11 @@ impl Span {
     pub const fn rank(self) -> (LeaderEpoch, KafkaOffset) {
         (self.epoch, self.end)
     }
+
+    /// Whether a recovery loses nothing by taking these segments instead of the others.
+    pub fn covers(self, other: Self) -> bool {
+        self.rank() >= other.rank() && self.start <= other.start
+    }
 }
 
 /// `None` if the directory has no intact batch.

@@ -22,7 +22,7 @@ use uuid::Uuid;
 pub use self::plan::Plan;
 pub(super) use self::plan::Reconciler;
 use self::plan::{Change, Local};
-pub use self::reclaim::is_better_than_replica;
+pub use self::reclaim::is_best_copy;
 pub(super) use self::reclaim::spare_segments;
 use super::screening::Foreign;
 use super::{ReplicaHost, in_sync, lifecycle, members, messages, screening, walk};

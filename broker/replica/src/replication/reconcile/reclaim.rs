@@ -58,8 +58,16 @@ pub(in crate::replication) async fn spare_segments(
     Ok(found.filter(|span| is_better_than_replica(host, group, *span)))
 }
 
-/// Whether a recovery would prefer these segments to this core's log of the group.
-pub fn is_better_than_replica(host: &impl ReplicaHost, group: GroupId, span: Span) -> bool {
+/// Whether a recovery would prefer these segments to all else that this node has of the group, and lose nothing by it.
+///
+/// # Errors
+/// When the disk fails.
+pub async fn is_best_copy(host: &impl ReplicaHost, group: GroupId, span: Span) -> Result<bool, StorageError> {
+    let spare = spare_segments(host, &host.metadata(), group).await?;
+    Ok(spare.is_none_or(|spare| span.covers(spare)) && is_better_than_replica(host, group, span))
+}
+
+fn is_better_than_replica(host: &impl ReplicaHost, group: GroupId, span: Span) -> bool {
     let Some(log) = host.store().log(group) else { return true };
     let log = log.borrow();
     let ends_later = (Term::from(span.epoch), span.end) > (log.last_term(), log.next_offset());

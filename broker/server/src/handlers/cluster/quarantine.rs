@@ -13,7 +13,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
-use thalweg_replica::replication::reconcile::is_better_than_replica;
+use thalweg_replica::replication::reconcile::is_best_copy;
 use thalweg_replica::replication::recovery::has_leader;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::{Disk, OpenMode, direct_disk};
@@ -215,25 +215,13 @@ async fn check_usable(context: &Context, disk: &dyn Disk, entry: &Entry, group: 
     }
 
     let core = &context.core;
-    let compared = core.on(core.owner(group), move |core| async move { is_better_than_replica(&core, group, span) });
-    let is_better = compared.await.map_err(|_| Refused::new(ErrorCode::BrokerNotAvailable, "this node is stopping"))?;
-    if !is_better {
+    let compared = core.on(core.owner(group), move |core| async move { is_best_copy(&core, group, span).await });
+    let is_best = compared.await.map_err(|_| Refused::new(ErrorCode::BrokerNotAvailable, "this node is stopping"))?;
+    if !is_best.map_err(failed)? {
         return Err(invalid(
-            "a recovery would keep this node's replica, which starts earlier or has a later epoch or end: read the \
+            "this node has a replica or other segments that start earlier, or have a later epoch or end: read the \
              entry instead",
         ));
-    }
-
-    // An offer replaces only the one on its own drive.
-    for other in quarantine::list(disk, &core.shared.config.log_dirs).await.map_err(failed)? {
-        let is_rival =
-            other.is_offered() && other.partition() == entry.partition() && other.log_dir() != entry.log_dir();
-        if is_rival
-            && !is_topic_gone(context, disk, &other).await
-            && span_of(disk, &other.dir).await.map_err(failed)?.is_some_and(|other| other.rank() > span.rank())
-        {
-            return Err(invalid("a recovery would take the later entry that is offered on another drive of this node"));
-        }
     }
     Ok(())
 }
