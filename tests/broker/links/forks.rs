@@ -12,9 +12,11 @@ use thalweg_protocol::messages::{
     TopicName, TransactionalId, TxnOffsetCommitRequest,
 };
 use thalweg_protocol::records::BatchHeader;
+use thalweg_testkit::Cluster;
 
+use super::site::transact;
 use super::switches::mirrored;
-use super::{PATIENCE, Site, becomes, eventually, numbers, one, three};
+use super::{PATIENCE, Site, becomes, eventually, numbers, one, options, three};
 use crate::wire::Client;
 
 const NO_EPOCH: i32 = -1;
@@ -205,4 +207,67 @@ fn positions_in_another_topic_of_the_name_raise_no_group_after_a_promotion() {
         becomes(Some(offset), || west.committed("billing", "refunds"));
     }
     assert_eq!(west.committed("billing", "orders"), Some(3));
+}
+
+/// A standby with `orders` on nodes 3 to 5. Its controller outlasts two of them.
+fn standby_of_five(east: &Site) -> (Cluster, Site) {
+    let cluster = Cluster::start::<5>(options().cores(1).property("default.replication.factor", 3));
+    cluster.get(1).await_brokers(5);
+    let west = Site::at(cluster.get(1).bootstrap());
+    mirrored(east, &west);
+    west.run("reassign start --topic orders:0 --replicas 4,5,3");
+    (cluster, west)
+}
+
+fn leave_only_node_5(cluster: &mut Cluster) {
+    cluster.node(3).stop();
+    cluster.node(4).stop();
+    cluster.node(5).restart();
+}
+
+#[test]
+fn no_recovery_brings_a_rehearsals_records_back() {
+    let (_east, east) = one();
+    let (mut cluster, west) = standby_of_five(&east);
+    west.run("link failover east --rehearsal");
+    west.write("orders", &["rehearsed".to_owned()]);
+    await_copy_on_node_5(&cluster, "rehearsed");
+
+    cluster.node(5).stop();
+    west.run("link follow east --force");
+    west.says("topic describe orders", "failback");
+    leave_only_node_5(&mut cluster);
+    eventually(|| match west.try_run("cluster recover orders:0 --keep 5 --execute") {
+        Ok(done) => panic!("{done}"),
+        Err(refusal) if refusal.contains("given-up records from offset 5 on") => Ok(()),
+        Err(other) => Err(other),
+    });
+}
+
+#[test]
+fn a_recovery_ends_a_mirrored_transaction_whose_link_is_deleted() {
+    let (_east, east) = one();
+    let (mut cluster, west) = standby_of_five(&east);
+    let producer = east.transactional("writer");
+    transact(&producer, &["orders"], "undecided", None).unwrap();
+    await_copy_on_node_5(&cluster, "undecided");
+
+    cluster.node(5).stop();
+    producer.commit_transaction(PATIENCE).unwrap();
+    west.run("link promote east");
+    west.run("link delete east");
+    leave_only_node_5(&mut cluster);
+    eventually(|| west.try_run("cluster recover orders:0 --keep 5 --execute"));
+
+    cluster.node(3).restart();
+    west.write("orders", &numbers(100..101));
+    becomes(true, || west.read("orders", 0).contains(&"100".to_owned()));
+}
+
+fn await_copy_on_node_5(cluster: &Cluster, value: &str) {
+    let wal = cluster.get(5).data_dir().join("thalweg/core-0/wal");
+    becomes(true, || {
+        let mut files = std::fs::read_dir(&wal).unwrap().filter_map(|file| std::fs::read(file.ok()?.path()).ok());
+        files.any(|bytes| bytes.windows(value.len()).any(|window| window == value.as_bytes()))
+    });
 }

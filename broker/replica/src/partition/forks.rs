@@ -100,11 +100,12 @@ impl Partition {
             && !PlantedBug::InheritedTransactions.is_planted()
     }
 
-    /// The start of a producer's open transaction. A link ends the mirrored ones.
+    /// The start of a producer's open transaction. A link ends the mirrored ones, for as long as it exists.
     fn first_offset_of(&self, producer: ProducerId) -> Option<KafkaOffset> {
         let log = self.log.borrow();
-        let entry = log.producers().get(producer).filter(|entry| !entry.is_mirrored() && !self.is_mirror())?;
-        entry.transaction_first_offset
+        let entry = log.producers().get(producer)?;
+        let is_for_link = self.is_mirror() || entry.is_mirrored() && self.mirror.is_some();
+        entry.transaction_first_offset.filter(|_| !is_for_link)
     }
 
     /// The inherited transactions. After a fork of a coordinator, which may have forgotten any, it is all open ones.

@@ -57,7 +57,9 @@ impl<H: ReplicaHost> Leading<'_, H> {
     fn with<T>(&self, is_wanted: impl Fn(Stage) -> bool, act: impl FnOnce(&mut Partition) -> Result<T>) -> Result<T> {
         let mut partition = self.partition.borrow_mut();
         let serves = partition.serves() && partition.leader_epoch() == self.epoch && !self.host.is_stopping();
-        if !serves || !partition.stage().is_some_and(is_wanted) || partition.log.borrow().is_rewinding() {
+        // A log's term must show whether it has missed a failback, so nothing is copied before the fork's election.
+        let is_forking = partition.stage() == Some(Stage::Following) && partition.epoch_to_reach().is_some();
+        if !serves || is_forking || !partition.stage().is_some_and(is_wanted) || partition.log.borrow().is_rewinding() {
             return Err(OrderError::Moved);
         }
         act(&mut partition)

@@ -204,6 +204,26 @@ impl Forks {
         self.offset_after_epoch(last_epoch).map_or(kept.end, |missed| missed.max(kept.start).min(kept.end))
     }
 
+    /// The offset from which a log has records that a failback has removed from the partition. `term` is that of the
+    /// log's last entry.
+    pub fn missed_failback(&self, term: Term, end: KafkaOffset) -> Option<KafkaOffset> {
+        self.failbacks_before(end).find(|fork| term < Term::from(fork.epoch)).map(|fork| fork.offset)
+    }
+
+    /// The same for segments, whose `term` is the epoch of their last batch. A source's epochs can lie below this
+    /// cluster's, so only those between a failback and the fork before it count.
+    pub fn missed_failback_of_segments(&self, term: Term, end: KafkaOffset) -> Option<KafkaOffset> {
+        let began = |failback: &Fork| {
+            self.iter().rfind(|fork| fork.number < failback.number).map(|fork| Term::from(fork.epoch))
+        };
+        let is_given_up = |failback: &&Fork| Some(term) >= began(failback) && term <= Term::from(failback.known_epoch);
+        self.failbacks_before(end).find(is_given_up).map(|fork| fork.offset)
+    }
+
+    fn failbacks_before(&self, end: KafkaOffset) -> impl Iterator<Item = &Fork> {
+        self.iter().filter(move |fork| fork.cause == ForkCause::Failback && fork.offset < end)
+    }
+
     /// At the limit, the second fork takes the place of the first, with the lower of their offsets. A reader from
     /// between the two then repeats some records, and skips none.
     fn push(&mut self, fork: Fork) {

@@ -227,3 +227,15 @@ fn a_partition_that_is_added_after_a_restore_shares_no_epoch_with_the_original()
     assert_eq!(added.last().unwrap().epoch, LeaderEpoch(1_000_000));
     assert_eq!(image.last_fork(), followed, "no member is fenced again");
 }
+
+#[test]
+fn only_a_log_from_before_a_failback_has_missed_it() {
+    let rehearsal = forks(&[(ForkCause::Failover, 3, 7, 500_000), (ForkCause::Failback, 3, 500_001, 510_001)]);
+    let term = |epoch| Term::from(LeaderEpoch(epoch));
+
+    let of_log = |epoch, end| rehearsal.missed_failback(term(epoch), KafkaOffset(end));
+    assert_eq!([of_log(500_000, 6), of_log(500_000, 3), of_log(510_001, 6)], [Some(KafkaOffset(3)), None, None]);
+
+    let of_segments = |epoch| rehearsal.missed_failback_of_segments(term(epoch), KafkaOffset(6));
+    assert_eq!([500_000, 7, 600_000].map(of_segments), [Some(KafkaOffset(3)), None, None]);
+}

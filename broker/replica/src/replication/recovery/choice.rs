@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
-use thalweg_protocol::NodeId;
+use thalweg_model::metadata::{ClusterImage, Command, Forks, PartitionInfo};
+use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_storage::io::PlantedBug;
 
@@ -43,6 +43,14 @@ pub struct LogEnd {
     pub is_segments: bool,
 }
 
+impl LogEnd {
+    /// The offset from which the log has records that a failback has removed. Its link would take them for the source's.
+    fn missed_failback(self, forks: &Forks) -> Option<KafkaOffset> {
+        let (term, end) = (Term(self.term), KafkaOffset(self.offset));
+        if self.is_segments { forks.missed_failback_of_segments(term, end) } else { forks.missed_failback(term, end) }
+    }
+}
+
 /// The reason why a partition is not recovered.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Refusal {
@@ -54,6 +62,11 @@ pub enum Refusal {
     NoReplicaOn(i32),
     #[error("node {0} does not respond, or is still copying this replica back: wait, or choose a node that is up")]
     Unreachable(i32),
+    #[error(
+        "the replica on node {0} has missed a failback or `link follow`, and has given-up records from offset {1} on: \
+         keep another node, or save the earlier records with `thalweg log dump` and delete the topic"
+    )]
+    MissedFailback(i32, KafkaOffset),
     #[error("no replica of the partition is reachable")]
     NoReplica,
     #[error("the controller did not confirm the recovery: {0}")]
@@ -106,18 +119,24 @@ pub(super) fn choose(info: &PartitionInfo, holdings: &[(i32, Holding)], wanted: 
     if logs(holdings).any(|(_, end)| end.leads && end.incarnation >= info.recovery.incarnation.0) {
         return Err(Refusal::HasLeader);
     }
+    let is_usable = |end: LogEnd| end.missed_failback(&info.forks).is_none();
     let Some(node) = wanted else {
         // A replica that is still copying the records from before the recovery may have fewer than a fenced one.
         // A higher incarnation belongs to a lost line of the metadata.
         let is_current =
             |end: LogEnd| end.incarnation == info.recovery.incarnation.0 && end.term >= info.recovery.term.0;
-        let rank =
-            |end: LogEnd| (!end.is_on_dead_drive, is_current(end), end.term, end.offset, end.index, !end.is_damaged);
+        let rank = |end: LogEnd| {
+            (is_usable(end), !end.is_on_dead_drive, is_current(end), end.term, end.offset, end.index, !end.is_damaged)
+        };
         // Ties go to the first in the replica list.
         let best = logs(holdings).min_by_key(|(_, end)| Reverse(rank(*end)));
         return best.map(|(node, _)| node).ok_or(Refusal::NoReplica);
     };
-    let is_all_lost = holdings.iter().all(|(_, holding)| *holding == Holding::Nothing);
+    let is_all_lost = holdings.iter().all(|(_, holding)| match holding {
+        Holding::Unknown => false,
+        Holding::Nothing => true,
+        Holding::Log(end) => !is_usable(*end),
+    });
     match holdings.iter().find(|(holder, _)| *holder == node).map(|(_, holding)| holding) {
         Some(Holding::Log(_)) => Ok(node),
         Some(Holding::Nothing) if is_all_lost => Ok(node),
@@ -129,7 +148,7 @@ pub(super) fn choose(info: &PartitionInfo, holdings: &[(i32, Holding)], wanted: 
 /// The command that keeps the replica on `node_id`.
 ///
 /// # Errors
-/// When the image lacks the partition or the node.
+/// When the image lacks the partition or the node, or the replica has missed a failback.
 pub(super) fn command(
     image: &ClusterImage,
     group: GroupId,
@@ -141,6 +160,11 @@ pub(super) fn command(
     let (topic, info) = image.topic(name).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
     let (id, partition, assigned) = (topic.id, index.0, info.assigned);
     let directory_id = image.brokers.get(&node_id).ok_or(Refusal::NoReplicaOn(node_id))?.directory_id;
+
+    let kept = logs(holdings).find(|(node, _)| *node == node_id);
+    if let Some(offset) = kept.and_then(|(_, end)| end.missed_failback(&info.forks)) {
+        return Err(Refusal::MissedFailback(node_id, offset));
+    }
 
     let terms = logs(holdings).map(|(_, end)| end.current_term);
     let term = terms.fold(Term::from(info.leadership.epoch()).0, u64::max);
