@@ -31,6 +31,7 @@ mod deleter;
 mod direct;
 mod eviction;
 mod flusher;
+mod joint_sync;
 pub mod losses;
 mod migrate;
 mod move_log;

@@ -50,6 +50,8 @@ limits! {
     SegmentWriteBlocks,
     /// The logs in one step of a checkpoint, or of another walk over a core's replicas.
     LogsPerStep,
+    /// The logs that a checkpoint syncs one by one.
+    SeparateSyncs,
     /// The producers of a log that stay in the checkpoint itself.
     InlineProducers,
     /// A core's open segments and indexes.

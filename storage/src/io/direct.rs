@@ -3,14 +3,14 @@
 //! Where the file system has no O_DIRECT, files are opened through the page cache instead, with one warning per
 //! process: slower, equally durable (O_DSYNC and fdatasync do the same work there).
 
-use std::cell::Cell;
-use std::collections::VecDeque;
+use std::cell::{Cell, RefCell};
+use std::collections::{HashMap, VecDeque};
 use std::fs;
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::Once;
+use std::sync::{Arc, Once};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
@@ -21,6 +21,7 @@ use thalweg_reactor::{AlignedBuffer, File, sector_bytes, sleep, unblock};
 
 use super::backlog::{Backlog, InFlight};
 use super::descriptors::{on_worker, with_retries};
+use super::file_system::FileSystem;
 use super::meter::{DriveMeter, Operation};
 use super::sectors::in_blocks;
 use super::{
@@ -37,7 +38,8 @@ pub fn direct_disk() -> Rc<dyn Disk> {
 
 /// Like [`direct_disk`], and each meter and backlog measures the files in its directory.
 pub fn metered_disk(meters: Vec<Rc<DriveMeter>>, backlogs: Vec<Rc<Backlog>>) -> Rc<dyn Disk> {
-    Rc::new(DirectDisk { meters, backlogs, elsewhere: Rc::new(DriveMeter::new(PathBuf::new(), 1)) })
+    let elsewhere = Rc::new(DriveMeter::new(PathBuf::new(), 1));
+    Rc::new(DirectDisk { meters, backlogs, elsewhere, file_systems: RefCell::default() })
 }
 
 struct DirectDisk {
@@ -45,9 +47,20 @@ struct DirectDisk {
     backlogs: Vec<Rc<Backlog>>,
     /// For files in other directories. It is never read.
     elsewhere: Rc<DriveMeter>,
+    /// By data directory.
+    file_systems: RefCell<HashMap<PathBuf, Option<Arc<FileSystem>>>>,
 }
 
 impl DirectDisk {
+    async fn file_system(&self, log_dir: &Path) -> Option<Arc<FileSystem>> {
+        if let Some(known) = self.file_systems.borrow().get(log_dir) {
+            return known.clone();
+        }
+        let opened = on_path(log_dir, |dir| FileSystem::open(&dir)).await.ok()?.map(Arc::new);
+        self.file_systems.borrow_mut().insert(log_dir.to_path_buf(), opened.clone());
+        opened
+    }
+
     fn meter(&self, path: &Path) -> &Rc<DriveMeter> {
         let containing = self.meters.iter().filter(|meter| path.starts_with(meter.dir()));
         containing.max_by_key(|meter| meter.dir().as_os_str().len()).unwrap_or(&self.elsewhere)
@@ -118,6 +131,18 @@ impl Disk for DirectDisk {
 
     fn sync_dir<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {
         on_path(path, |path| blocking::sync_dir(&path))
+    }
+
+    fn can_sync_file_system<'a>(&'a self, log_dir: &'a Path) -> LocalBoxFuture<'a, bool> {
+        async move { self.file_system(log_dir).await.is_some() }.boxed_local()
+    }
+
+    fn sync_file_system<'a>(&'a self, log_dir: &'a Path, dirs: Vec<PathBuf>) -> LocalBoxFuture<'a, io::Result<()>> {
+        async move {
+            let file_system = self.file_system(log_dir).await.ok_or(io::ErrorKind::Unsupported)?;
+            on_worker(move || file_system.sync(&dirs)).await
+        }
+        .boxed_local()
     }
 
     fn read_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Bytes>> {

@@ -24,6 +24,7 @@ mod cause;
 mod costs;
 pub mod descriptors;
 mod direct;
+mod file_system;
 mod links;
 mod meter;
 mod planted;
@@ -81,6 +82,14 @@ pub trait Disk {
     fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
     /// Makes creations, removals and renames in this directory durable.
     fn sync_dir<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
+    /// Whether [`Self::sync_file_system`] works for this data directory.
+    fn can_sync_file_system<'a>(&'a self, _log_dir: &'a Path) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async { false })
+    }
+    /// Makes a data directory durable, with the files and names in its `dirs`.
+    fn sync_file_system<'a>(&'a self, _log_dir: &'a Path, _dirs: Vec<PathBuf>) -> LocalBoxFuture<'a, io::Result<()>> {
+        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+    }
     /// Reads a whole small file, such as a checkpoint, an index or metadata, through the page cache.
     fn read_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Bytes>>;
     /// Writes a whole file under a temporary name, syncs it, renames it into place and syncs the directory.

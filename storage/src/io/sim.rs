@@ -223,6 +223,14 @@ impl Disk for SimDisk {
         self.run_at(path, move |medium| medium.sync_dir(path))
     }
 
+    fn can_sync_file_system<'a>(&'a self, _: &'a Path) -> LocalBoxFuture<'a, bool> {
+        async { true }.boxed_local()
+    }
+
+    fn sync_file_system<'a>(&'a self, log_dir: &'a Path, _: Vec<PathBuf>) -> LocalBoxFuture<'a, io::Result<()>> {
+        self.run_at(log_dir, move |medium| medium.sync_below(log_dir))
+    }
+
     fn read_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Bytes>> {
         self.run_at(path, move |medium| medium.read_file(path))
     }

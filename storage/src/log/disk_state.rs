@@ -10,6 +10,8 @@ pub(crate) struct DiskState {
     /// The directory exists and holds no segment files that are unknown to this log.
     pub(crate) tidy: bool,
     pub(crate) unsynced: Unsynced,
+    /// Earlier writes, which wait for a checkpoint's sync of the file system. Any sync of the log covers them too.
+    deferred: Unsynced,
     /// The log has changed since a clean shutdown last completed its files.
     pub(crate) incomplete: bool,
     /// Segments that were dropped from the log and whose files await deletion. The generation is set if compaction
@@ -25,6 +27,32 @@ pub(crate) struct DiskState {
     pub(crate) awaits_flush: bool,
     /// Set while the log's files are being copied to another directory.
     pub(crate) moving: Option<Moving>,
+}
+
+impl DiskState {
+    pub(crate) fn has_unsynced_segments(&self) -> bool {
+        !self.unsynced.segments.is_empty() || !self.deferred.segments.is_empty()
+    }
+
+    pub(crate) const fn has_unsynced_names(&self) -> bool {
+        self.unsynced.names || self.deferred.names
+    }
+
+    pub(crate) fn take_unsynced(&mut self) -> Unsynced {
+        self.unsynced.put_back(std::mem::take(&mut self.deferred));
+        std::mem::take(&mut self.unsynced)
+    }
+
+    /// Returns false if nothing needs a sync.
+    pub(crate) fn defer_sync(&mut self) -> bool {
+        self.deferred = self.take_unsynced();
+        self.has_unsynced_segments() || self.deferred.names || self.deferred.directory
+    }
+
+    /// After a sync of the file system that began after [`Self::defer_sync`].
+    pub(crate) fn note_deferred_synced(&mut self) {
+        self.deferred = Unsynced::default();
+    }
 }
 
 /// Writes that have not been synced yet.

@@ -11,15 +11,14 @@ use futures::{Stream, StreamExt as _, stream};
 use thalweg_raft_types::Limit;
 
 use super::checkpoint_file::CheckpointWriter;
+use super::joint_sync::JointSync;
 use super::{Inner, Store};
 use crate::Stride;
 use crate::annex::Annex;
 use crate::error::StorageError;
 use crate::io::yield_now;
 use crate::log::producers::save_producers;
-use crate::log::{
-    FlushMode, LogRef, Swaps, WITH_CHECKSUMS, contain, flush, settle_swaps, sync_files, write_committed_so_far,
-};
+use crate::log::{FlushMode, LogRef, Swaps, WITH_CHECKSUMS, contain, flush, settle_swaps, write_committed_so_far};
 
 /// Logs that are flushed or synced at the same time.
 const IN_FLIGHT_MAX: usize = 4;
@@ -75,6 +74,7 @@ impl Inner {
         if !self.is_low_on_space.get() {
             self.annexes.renew(self.closing.get());
         }
+        let syncs = JointSync::plan(self, dirty_count(&self.all_logs()).await).await;
         let annex = self.annexes.begin(disk, &path).await?;
 
         // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees
@@ -83,10 +83,11 @@ impl Inner {
         self.deleter.settle_removals(self, sequence).await?;
         let logs = self.all_logs();
         let file = RefCell::new(CheckpointWriter::new(sequence, self.config.core));
-        let draft = Draft { file, annex: annex.map(RefCell::new), swaps: RefCell::default() };
+        let draft = Draft { file, annex: annex.map(RefCell::new), swaps: RefCell::default(), syncs };
         self.parked.borrow().values().for_each(|parked| draft.file.borrow_mut().add_encoded(&parked.state.encoded));
         self.add_all(&draft, &logs, speed).await?;
         self.add_all(&draft, &self.deleter.pending(), Speed::Full).await?;
+        draft.syncs.finish(self).await?;
         let mut file = draft.file.into_inner();
         let mut annex = draft.annex.map(RefCell::into_inner);
         // Parked logs are already encoded.
@@ -176,7 +177,16 @@ pub(super) enum Speed {
 /// Whether adding the log to a checkpoint needs I/O.
 fn is_dirty(log: &LogRef) -> bool {
     let log = log.borrow();
-    log.flushable_bytes() > 0 || !log.disk_state.unsynced.segments.is_empty()
+    log.flushable_bytes() > 0 || log.disk_state.has_unsynced_segments()
+}
+
+async fn dirty_count(logs: &[LogRef]) -> usize {
+    let (mut count, mut stride) = (0, Stride::default());
+    for log in logs {
+        stride.advance().await;
+        count += usize::from(is_dirty(log));
+    }
+    count
 }
 
 struct Draft {
@@ -184,6 +194,7 @@ struct Draft {
     annex: Option<RefCell<Annex>>,
     /// Compacted segments whose files may be renamed once the checkpoint is durable.
     swaps: RefCell<Vec<(LogRef, Swaps)>>,
+    syncs: JointSync,
 }
 
 /// A log is encoded right after its own flush: entries that arrive in between are written to the checkpoint, too.
@@ -203,7 +214,7 @@ async fn add(draft: &Draft, log: &LogRef) -> Result<(), StorageError> {
     if !swaps.is_empty() {
         draft.swaps.borrow_mut().push((LogRef::clone(log), swaps));
     }
-    contain(log, sync_files(log)).await
+    draft.syncs.add(log).await
 }
 
 /// Completes the files of the logs at a shutdown.

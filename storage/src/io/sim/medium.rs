@@ -218,6 +218,17 @@ impl Medium {
         Ok(())
     }
 
+    pub(super) fn sync_below(&mut self, root: &Path) -> io::Result<()> {
+        let root = self.links.follow(root).into_owned();
+        let below: Vec<PathBuf> = self.directories.iter().filter(|dir| dir.starts_with(&root)).cloned().collect();
+        for dir in below {
+            let inodes: Vec<_> = self.names.list(&dir).filter_map(|name| self.names.get(&dir.join(name))).collect();
+            inodes.into_iter().try_for_each(|inode| self.sync(inode))?;
+            self.sync_dir(&dir)?;
+        }
+        Ok(())
+    }
+
     pub(super) fn replace_file(&mut self, path: &Path, content: &[u8]) -> io::Result<()> {
         let path = &*self.links.follow(path);
         self.check_growth(content.len())?;

@@ -18,7 +18,7 @@ use super::read::stream::StreamCheck;
 use super::scrub::{Verdict, scrub_segment, scrub_with_gate};
 use super::segment::file_names::parse_snapshot_name;
 use super::segment::{FilePlace, Files};
-use super::{FileKind, LogRef, PartitionLog, Segment, Unsynced, file_path};
+use super::{FileKind, LogRef, PartitionLog, Segment, file_path};
 use crate::error::StorageError;
 use crate::io::Disk;
 
@@ -336,7 +336,7 @@ impl PartitionLog {
         self.direct.moved();
         // Files pending deletion are removed with the old directory.
         self.disk_state.doomed.clear();
-        self.disk_state.unsynced = Unsynced::default();
+        self.disk_state.take_unsynced();
         self.disk_state.tidy = false;
         self.disk_state.incomplete = true;
         self.disk_state.moving = None;

@@ -81,7 +81,7 @@ async fn open_active(log: &LogRef) -> Result<Option<Rc<dyn DiskFile>>, StorageEr
     }
     let file = file_for_writing(log, FileKind::Log).await?;
     // Recovery takes a reference to a missing file for damage.
-    if log.borrow().disk_state.unsynced.names {
+    if log.borrow().disk_state.has_unsynced_names() {
         sync_files(log).await?;
     }
     allocate_for_run(log, &file).await;

@@ -128,7 +128,7 @@ pub(crate) async fn sync_files(log: &LogRef) -> Result<(), StorageError> {
     shared.check_no_failure()?;
     let unsynced = {
         let mut log = log.borrow_mut();
-        if log.disk_state.removed { Unsynced::default() } else { std::mem::take(&mut log.disk_state.unsynced) }
+        if log.disk_state.removed { Unsynced::default() } else { log.disk_state.take_unsynced() }
     };
     let result = sync_taken(log, &unsynced).await;
     if let Err(error) = &result {

@@ -1,5 +1,7 @@
 //! A failed sync is fatal. A retry would succeed without writing the lost data.
 
+use thalweg_raft_types::Limit;
+
 use super::*;
 
 /// Fails the sync that follows `syncs` good ones, and checks that acknowledged data survives `shut_down` and a power
@@ -45,4 +47,13 @@ fn an_error_while_the_store_closes_is_not_lost() {
     let failures =
         (0..20).filter(|syncs| check_with_failed_sync(*syncs, |running| running.run(running.store.clone().close())));
     assert!(failures.count() >= 5, "each log is synced at least once");
+}
+
+#[test]
+fn one_sync_of_the_file_system_covers_many_logs_and_reports_its_failure() {
+    Limit::SeparateSyncs.set(Some(1));
+    let failures = (0..40)
+        .filter(|syncs| check_with_failed_sync(*syncs, |running| running.run(running.store.clone().checkpoint())));
+    assert!((5..40).contains(&failures.count()));
+    assert!(Limit::SeparateSyncs.set(None) >= 40);
 }

@@ -28,6 +28,7 @@ const fn small_values(limit: Limit) -> RangeInclusive<u64> {
         Limit::UnflushedBytes => 32_000..=64_000,
         Limit::SegmentWriteBlocks => 1..=2,
         Limit::LogsPerStep => 1..=3,
+        Limit::SeparateSyncs => 0..=1,
         Limit::InlineProducers => 1..=3,
         Limit::OpenFiles => 1..=6,
         Limit::IndexCacheBytes => 1..=64,
