@@ -172,6 +172,10 @@ fn users_have_the_rights_of_their_topics() {
         let names_it = |user| it.ask(user, line, Value::Null).to_string().contains("merger");
         assert_eq!((names_it(admin), names_it(reader)), (true, false), "{line}");
     }
+    it.operate("acl grant writer --topic merger --operation alter-configs");
+    assert_eq!(it.code(reader, "DELETE /associations/resources/id-of-merger", Value::Null), 40410);
+    assert_eq!(it.ask(writer, "DELETE /associations/resources/id-of-merger", Value::Null), Value::Null);
+    assert_eq!(it.ask(admin, "GET /associations/resources/id-of-merger", Value::Null), json!([]));
     assert!(associate(admin, "orders", "salaries-value").contains("salaries"));
     let refusal = associate(writer, "orders", "orders-value");
     assert!(refusal.contains("40301") && !refusal.contains("salaries"), "{refusal}");

@@ -1,14 +1,13 @@
 //! Rights and modes. A subject has the access rules of its topic, and a context those of the cluster.
 
 use std::cell::Cell;
-use std::collections::HashSet;
 
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_service::Denial;
 
 use super::Call;
 use crate::error::{Code, Error, Result, refuse};
-use crate::model::{Association, Config, Place, Subject};
+use crate::model::{Association, Config, Subject};
 
 /// The versions that a request may still look at, in its search for one that the user may read.
 pub(crate) struct Visits(Cell<usize>);
@@ -55,25 +54,37 @@ impl Call<'_> {
         if self.may_see(subject) {
             return true;
         }
-        // Walks from many versions can meet at the same referrers.
-        let mut hidden = self.hidden.borrow_mut();
-        let (mut seen, mut queue) = (HashSet::<Place>::new(), vec![(subject.clone(), version)]);
-        while let Some(place) = queue.pop() {
-            for (referrer, version) in self.state.referrers(&place) {
-                if !self.setting.visits.take() {
-                    return false;
+        // A depth-first search. Each version is decided once for a request, however many searches pass it.
+        let mut readable = self.readable.borrow_mut();
+        let start = (subject.clone(), version);
+        if let Some(known) = readable.get(&start) {
+            return *known;
+        }
+        let mut path = vec![(self.state.referrers(&start), start.clone())];
+        readable.insert(start, false);
+
+        while let Some((referrers, _)) = path.last_mut() {
+            let Some((referrer, version)) = referrers.next() else {
+                path.pop();
+                continue;
+            };
+            if !self.setting.visits.take() {
+                return false;
+            }
+
+            let place = (referrer.clone(), version.number);
+            match readable.get(&place) {
+                Some(false) => {}
+                None if !self.may_see(referrer) => {
+                    readable.insert(place.clone(), false);
+                    path.push((self.state.referrers(&place), place));
                 }
-                let place = (referrer.clone(), version.number);
-                if hidden.contains(&place) || !seen.insert(place.clone()) {
-                    continue;
-                }
-                if self.may_see(referrer) {
+                Some(true) | None => {
+                    readable.extend(path.into_iter().map(|(_, place)| (place, true)));
                     return true;
                 }
-                queue.push(place);
             }
         }
-        hidden.extend(seen);
         false
     }
 

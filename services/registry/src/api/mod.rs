@@ -17,7 +17,7 @@ mod view;
 
 use std::borrow::Cow;
 use std::cell::RefCell;
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use thalweg_decoder::{Pool, Source};
 use thalweg_model::security::acl::Rights;
@@ -71,8 +71,8 @@ struct Call<'a> {
     state: Cow<'a, State>,
     /// The sum of the state's growths. Deletes do not lower it, because the response may hold what they remove.
     grown_bytes: usize,
-    /// Versions that the user may not read.
-    hidden: RefCell<HashSet<Place>>,
+    /// Whether the user may read these versions of hidden subjects.
+    readable: RefCell<HashMap<Place, bool>>,
     change: Change,
     is_lasting: bool,
 }
@@ -117,7 +117,7 @@ impl<'a> Call<'a> {
             setting,
             state: Cow::Borrowed(state),
             grown_bytes: 0,
-            hidden: RefCell::default(),
+            readable: RefCell::default(),
             change: Change::default(),
             is_lasting: false,
         }
@@ -135,7 +135,7 @@ impl<'a> Call<'a> {
         let before_bytes = self.state.size_bytes();
         self.state.to_mut().apply(record);
         self.grown_bytes += self.state.size_bytes().saturating_sub(before_bytes);
-        self.hidden.get_mut().clear();
+        self.readable.get_mut().clear();
     }
 
     /// Writes records whose number the state decides, and not the request.
@@ -161,6 +161,7 @@ impl<'a> Call<'a> {
         let size_bytes = self.change.size_bytes;
         let result = part(self);
         if !keeps || result.is_err() {
+            self.readable.get_mut().clear();
             (self.state, self.change.deletes) = (state, deletes);
             self.change.size_bytes = size_bytes;
             self.change.records.truncate(records);

@@ -24,6 +24,9 @@ fn weak_associations_share_a_subject_and_keep_it() {
     registry.refuses(40903, "POST /associations", of("a", json!({ "subject": "t" })));
     let impostor = with(of("c", json!({ "subject": "s", "associationType": "key" })), json!({ "resourceId": "a" }));
     registry.refuses(42212, "POST /associations", impostor);
+    let stray = with(of("c", json!({ "opType": "DELETE" })), json!({ "resourceId": "a" }));
+    let results = &registry.ok("POST /associations:batchMutate", json!({ "requests": [stray] }))["results"];
+    assert_eq!(results[0]["error"]["error_code"], 42212);
     let by_both = json!({ "requests": [{ "resourceName": "c", "resourceNamespace": "n", "resourceId": "a" }] });
     assert_eq!(
         registry.ok("POST /associations:batchGet", by_both)["results"][0]["result"]["associations"],

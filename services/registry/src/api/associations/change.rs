@@ -112,7 +112,8 @@ pub(in crate::api) fn delete(call: &mut Call<'_>) -> Result<Response> {
     let id = call.request.parameter(0);
     let query = Query::of(call, Resource { id: id.to_owned(), ..Resource::default() })?;
     let found: Vec<_> = query.matches(call).cloned().collect();
-    if !found.iter().any(|it| call.may_see_association(it)) {
+    let may_change = |it| require_rights(call, it).err().is_none_or(|error| error.denial.is_none());
+    if !found.iter().any(|it| call.may_see_association(it) || may_change(it)) {
         refuse!(NoAssociation, "Association for '{id}' not found.");
     }
     let cascades = call.request.flag("cascadeLifecycle");
@@ -132,6 +133,12 @@ fn apply(call: &mut Call<'_>, changes: Changes, kind: Option<Kind>) -> Result<De
     {
         return Err(invalid("associations", "must have an entry for the key, the value, or each"));
     }
+    call.require_topic(Operation::AlterConfigs, &resource.name)?;
+    let name = (&resource.name, &resource.namespace);
+    if current(call, &resource).any(|it| (&it.key.resource_name, &it.key.resource_namespace) != name) {
+        return Err(invalid("resourceId", "belongs to a resource with another name or namespace"));
+    }
+
     let associations = call.attempt(!is_dry, |call| {
         let mut changed = Vec::new();
         for (change, side) in associations.into_iter().zip(sides) {
@@ -168,10 +175,6 @@ fn associate(
     old: Option<Association>,
     kind: Kind,
 ) -> Result<Option<Option<Version>>> {
-    let name = (&resource.name, &resource.namespace);
-    if current(call, resource).any(|it| (&it.key.resource_name, &it.key.resource_namespace) != name) {
-        return Err(invalid("resourceId", "belongs to a resource with another name or namespace"));
-    }
     old.iter().try_for_each(|old| require_rights(call, old))?;
     if old.is_none() || kind == Kind::Create {
         change.fill_in(kind)?;
