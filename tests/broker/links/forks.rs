@@ -12,7 +12,7 @@ use thalweg_protocol::messages::{
     TopicName, TransactionalId, TxnOffsetCommitRequest,
 };
 use thalweg_protocol::records::BatchHeader;
-use thalweg_testkit::Cluster;
+use thalweg_testkit::{Cluster, Options};
 
 use super::site::transact;
 use super::switches::mirrored;
@@ -210,8 +210,8 @@ fn positions_in_another_topic_of_the_name_raise_no_group_after_a_promotion() {
 }
 
 /// A standby with `orders` on nodes 3 to 5. Its controller outlasts two of them.
-fn standby_of_five(east: &Site) -> (Cluster, Site) {
-    let cluster = Cluster::start::<5>(options().cores(1).property("default.replication.factor", 3));
+fn standby_of_five(east: &Site, options: Options) -> (Cluster, Site) {
+    let cluster = Cluster::start::<5>(options.cores(1).property("default.replication.factor", 3));
     cluster.get(1).await_brokers(5);
     let west = Site::at(cluster.get(1).bootstrap());
     mirrored(east, &west);
@@ -228,7 +228,7 @@ fn leave_only_node_5(cluster: &mut Cluster) {
 #[test]
 fn no_recovery_brings_a_rehearsals_records_back() {
     let (_east, east) = one();
-    let (mut cluster, west) = standby_of_five(&east);
+    let (mut cluster, west) = standby_of_five(&east, options());
     west.run("link failover east --rehearsal");
     west.write("orders", &["rehearsed".to_owned()]);
     await_copy_on_node_5(&cluster, "rehearsed");
@@ -247,7 +247,7 @@ fn no_recovery_brings_a_rehearsals_records_back() {
 #[test]
 fn a_recovery_ends_a_mirrored_transaction_whose_link_is_deleted() {
     let (_east, east) = one();
-    let (mut cluster, west) = standby_of_five(&east);
+    let (mut cluster, west) = standby_of_five(&east, options());
     let producer = east.transactional("writer");
     transact(&producer, &["orders"], "undecided", None).unwrap();
     await_copy_on_node_5(&cluster, "undecided");
@@ -270,4 +270,25 @@ fn await_copy_on_node_5(cluster: &Cluster, value: &str) {
         let mut files = std::fs::read_dir(&wal).unwrap().filter_map(|file| std::fs::read(file.ok()?.path()).ok());
         files.any(|bytes| bytes.windows(value.len()).any(|window| window == value.as_bytes()))
     });
+}
+
+#[test]
+fn no_recovery_takes_a_rehearsals_records_from_the_store() {
+    let ((_east, east), store) = (one(), thalweg_testkit::scratch_dir());
+    let with_store = options()
+        .property("thalweg.remote.url", format!("file://{}", store.path().display()))
+        .property("remote.log.storage.system.enable", true)
+        .property("thalweg.backup.interval.ms", 3_600_000);
+    let (mut cluster, west) = standby_of_five(&east, with_store);
+    west.run("link failover east --rehearsal");
+    west.write("orders", &numbers(100..109));
+    west.run("backup create rehearsal");
+
+    west.run("link follow east --force");
+    east.write("orders", &["resumed".to_owned()]);
+    await_copy_on_node_5(&cluster, "resumed");
+    cluster.node(5).stop();
+    leave_only_node_5(&mut cluster);
+    eventually(|| west.try_run("cluster recover orders:0 --keep 5 --execute"));
+    west.await_equal(&east, "orders", 0);
 }

@@ -41,6 +41,9 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     // Any replica may have compacted under an earlier policy. A node below level 7 reports its sealed segments even if
     // it never has, so such a cluster goes by the leader's log.
     let has_safeguards = site.image().level >= ClusterLevel::SAFEGUARDS;
+    if is_returning && has_safeguards {
+        note_given_up(site, replica, (end.offset.max(position.log_start), position.end.offset)).await?;
+    }
     let mut replaced_end = 0;
     if is_returning && (has_safeguards || position.is_compacted || position.compacted_end > 0) {
         replaced_end = position.compacted_end.max(compacted_end(site, replica, position.end.offset).await?);
@@ -76,6 +79,13 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     assert!(rewind.offset.0 < position.end.offset, "a rewind to {} removes nothing", rewind.offset);
     assert!(is_returning || rewind.offset.0 >= end.offset, "a failover removes records of its cut");
     order_rewind(site, replica, stage, position.end.offset, rewind).await
+}
+
+/// Lets a later recovery recognise the copies that still have these records.
+async fn note_given_up(site: &impl Site, replica: &Replica, offsets: (i64, i64)) -> Result<()> {
+    let read = Reader::new(offsets).next(site, replica).await?.unwrap_or_default();
+    let Some(epoch) = each_batch(&read).next().map(|first| first.header.leader_epoch.0) else { return Ok(()) };
+    site.submit(vec![LinkChange::GiveUp { id: replica.topic_id, partition: replica.index, epoch }.into()]).await
 }
 
 /// A mirror's partition that is copied again from its source's start.

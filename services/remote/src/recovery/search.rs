@@ -93,7 +93,10 @@ impl Search {
                 }
                 ObjectError::UnknownKey(_) => error.to_string(),
             });
-            copies.push(opened.map_err(Error::unreadable(&path))?, !has_rival && head.claim >= self.claim);
+            let copy = opened.map_err(Error::unreadable(&path))?;
+            if !has_missed_failback(topic, index, &copy) {
+                copies.push(copy, !has_rival && head.claim >= self.claim);
+            }
         }
         if let Some(cut) = cut {
             copies.push(cut.state.clone(), !has_rival && Some(cut.round) > self.claim);
@@ -135,11 +138,12 @@ async fn find_in_cuts<S: Site>(
         for (topic, index) in std::mem::take(&mut wanted) {
             let Some(saved) = in_cut(shared, &cut, &topic, index).await? else { continue };
             let is_left_out = cut.topics.iter().any(|saved| saved.is_left_out && saved.id == Some(topic.id));
-            if saved.end == 0 && (saved.stale.is_some() || is_left_out) {
+            let state = state_of(saved);
+            if saved.end == 0 && (saved.stale.is_some() || is_left_out) || has_missed_failback(&topic, index, &state) {
                 wanted.push((topic, index));
             } else {
                 let is_partial = cut.topics.iter().any(|saved| saved.is_partial && saved.name == *topic.name);
-                let in_cut = InCut { state: state_of(saved), round: file.round, has_rival: cut.has_rival, is_partial };
+                let in_cut = InCut { state, round: file.round, has_rival: cut.has_rival, is_partial };
                 found.insert(PartitionId { topic: topic.id, index }, in_cut);
             }
         }
@@ -167,6 +171,13 @@ async fn in_cut<'a, S: Site>(
         (None, None) => false,
     };
     Ok(is_same_topic.then_some(partition))
+}
+
+/// Such a copy has given-up records. Their epochs can be higher than those of the source's records in their place.
+fn has_missed_failback(topic: &Topic, index: PartitionIndex, copy: &LogState) -> bool {
+    let epoch_from =
+        |offset: KafkaOffset| copy.epoch_before(offset.plus(1)).or(copy.epochs.first().map(|first| first.0));
+    topic.partition(index).is_some_and(|info| info.forks.missed_failback_of_copy(copy.end, epoch_from).is_some())
 }
 
 fn state_of(saved: &SavedPartition) -> LogState {

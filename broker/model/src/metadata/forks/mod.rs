@@ -87,6 +87,8 @@ pub struct Fork {
     pub epoch: LeaderEpoch,
     /// The highest epoch that was known before the fork, among the partitions that forked together.
     pub known_epoch: LeaderEpoch,
+    /// For a failback that has removed records: the epoch of the first one.
+    pub given_up_epoch: Option<LeaderEpoch>,
     pub cause: ForkCause,
     pub date: TimestampMs,
 }
@@ -100,19 +102,32 @@ struct ForkRecord {
     kept_end: Option<i64>,
     epoch: i32,
     known_epoch: i32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    given_up_epoch: Option<i32>,
     cause: ForkCause,
     date_ms: i64,
 }
 
 impl From<Fork> for ForkRecord {
-    fn from(Fork { number, offset, kept_end, epoch, known_epoch, cause, date }: Fork) -> Self {
+    fn from(Fork { number, offset, kept_end, epoch, known_epoch, given_up_epoch, cause, date }: Fork) -> Self {
         let kept_end = (kept_end != offset).then_some(kept_end.0);
-        Self { number, offset: offset.0, kept_end, epoch: epoch.0, known_epoch: known_epoch.0, cause, date_ms: date.0 }
+        Self {
+            number,
+            offset: offset.0,
+            kept_end,
+            epoch: epoch.0,
+            known_epoch: known_epoch.0,
+            given_up_epoch: given_up_epoch.map(|epoch| epoch.0),
+            cause,
+            date_ms: date.0,
+        }
     }
 }
 
 impl From<ForkRecord> for Fork {
-    fn from(ForkRecord { number, offset, kept_end, epoch, known_epoch, cause, date_ms }: ForkRecord) -> Self {
+    fn from(
+        ForkRecord { number, offset, kept_end, epoch, known_epoch, given_up_epoch, cause, date_ms }: ForkRecord,
+    ) -> Self {
         let kept_end = KafkaOffset(kept_end.unwrap_or(offset));
         Self {
             number,
@@ -120,6 +135,7 @@ impl From<ForkRecord> for Fork {
             kept_end,
             epoch: LeaderEpoch(epoch),
             known_epoch: LeaderEpoch(known_epoch),
+            given_up_epoch: given_up_epoch.map(LeaderEpoch),
             cause,
             date: TimestampMs(date_ms),
         }
@@ -210,14 +226,18 @@ impl Forks {
         self.failbacks_before(end).find(|fork| term < Term::from(fork.epoch)).map(|fork| fork.offset)
     }
 
-    /// The same for segments, whose `term` is the epoch of their last batch. A source's epochs can lie below this
-    /// cluster's, so only those between a failback and the fork before it count.
-    pub fn missed_failback_of_segments(&self, term: Term, end: KafkaOffset) -> Option<KafkaOffset> {
-        let began = |failback: &Fork| {
-            self.iter().rfind(|fork| fork.number < failback.number).map(|fork| Term::from(fork.epoch))
+    /// The same for a copy without Raft's terms: segments, a head or a cut. `epoch_from` gives the epoch of one of its
+    /// records from an offset on, preferably the first. A source's epochs can lie below or above the given-up ones.
+    pub fn missed_failback_of_copy(
+        &self,
+        end: KafkaOffset,
+        epoch_from: impl Fn(KafkaOffset) -> Option<LeaderEpoch>,
+    ) -> Option<KafkaOffset> {
+        let is_missed = |fork: &&Fork| {
+            let epochs = fork.given_up_epoch.zip(epoch_from(fork.offset));
+            epochs.is_some_and(|(first, found)| (first..=fork.known_epoch).contains(&found))
         };
-        let is_given_up = |failback: &&Fork| Some(term) >= began(failback) && term <= Term::from(failback.known_epoch);
-        self.failbacks_before(end).find(is_given_up).map(|fork| fork.offset)
+        self.failbacks_before(end).find(is_missed).map(|fork| fork.offset)
     }
 
     fn failbacks_before(&self, end: KafkaOffset) -> impl Iterator<Item = &Fork> {
@@ -281,6 +301,8 @@ struct TopicFork {
     offsets: BTreeMap<PartitionIndex, KafkaOffset>,
     /// The end of the shared records, if a recovery's kept log has further ones.
     shared: Option<KafkaOffset>,
+    /// As [`Fork::given_up_epoch`].
+    given_up: BTreeMap<PartitionIndex, LeaderEpoch>,
 }
 
 /// The seconds since 2026. Histories that know nothing of each other, such as two restores of one cut, begin at
@@ -390,7 +412,8 @@ impl ClusterImage {
         }
 
         self.change_partition(id, index.0, |info| info.recovery.awaits_fork = false)?;
-        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets: BTreeMap::from([(index, offset)]), shared }])
+        let offsets = BTreeMap::from([(index, offset)]);
+        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets, shared, given_up: BTreeMap::new() }])
     }
 
     fn execute_and_find_forks(&mut self, command: Command) -> Result<Vec<TopicFork>, Rejection> {
@@ -440,6 +463,7 @@ impl ClusterImage {
                 kept_end: *end,
                 epoch,
                 known_epoch: known,
+                given_up_epoch: fork.given_up.get(index).copied(),
                 cause: fork.cause,
                 date,
             });
@@ -496,7 +520,10 @@ fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork>
     };
 
     let offsets = (0..).map(PartitionIndex).zip(ends.into_iter().map(KafkaOffset)).collect();
-    Some(TopicFork { id: after.id, cause, offsets, shared: None })
+    let returned = after.mirror.iter().filter(|_| cause == ForkCause::Failback).flat_map(|mirror| &mirror.partitions);
+    let given_up = (0..).map(PartitionIndex).zip(returned);
+    let given_up = given_up.filter_map(|(index, known)| Some((index, LeaderEpoch(known.given_up_epoch?)))).collect();
+    Some(TopicFork { id: after.id, cause, offsets, shared: None, given_up })
 }
 
 #[cfg(test)]

@@ -79,6 +79,12 @@ impl ClusterImage {
                     partition.recopy_end = Some(end);
                 }
             }),
+            LinkChange::GiveUp { id, partition, epoch } => self.change_mirror(id, |mirror| {
+                let found = usize::try_from(partition).ok().and_then(|index| mirror.partitions.get_mut(index));
+                if let Some(partition) = found {
+                    partition.given_up_epoch.get_or_insert(epoch);
+                }
+            }),
             LinkChange::Resume { id, source_ends } => {
                 let is_recorded = self.version_for_links().is_some();
                 self.change_mirror(id, |mirror| {

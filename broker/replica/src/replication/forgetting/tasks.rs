@@ -191,17 +191,28 @@ async fn keep_sole_copies(host: &impl ReplicaHost) {
     // An added replica may have more records, so an operator chooses between them.
     let has_no_rival = |info: &&PartitionInfo| is_sole_copy(info, me) && info.adding.is_empty();
 
+    let mut refused = BTreeSet::new();
     loop {
         let image = host.metadata();
         let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
         let lost = partitions.filter(has_no_rival).filter(|info| host.owns(info.group) && image.is_lost(info, me));
         let due = lost.map(|info| info.group).filter(|group| has_forgotten(host, *group) || is_gone(*group));
-        let groups: Vec<GroupId> = due.take(MEMBER_COMMANDS_MAX).collect();
+        let groups: Vec<GroupId> = due.filter(|group| !refused.contains(group)).take(MEMBER_COMMANDS_MAX).collect();
         if groups.is_empty() {
             return;
         }
 
-        let commands: Vec<_> = groups.iter().filter_map(|group| recovery::keep_here(host, &image, *group)).collect();
+        let mut commands = Vec::new();
+        for group in groups {
+            match recovery::keep_here(host, &image, group).await {
+                Ok(command) => commands.push(command),
+                Err(refusal @ recovery::Refusal::MissedFailback(..)) => {
+                    tracing::error!(%group, "a partition stays without a leader: {refusal}");
+                    refused.insert(group);
+                }
+                Err(_) => {}
+            }
+        }
         if commands.is_empty() || host.submit(commands).await.is_err() {
             host.sleep(INTERVAL).await;
         }

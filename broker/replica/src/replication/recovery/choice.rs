@@ -47,7 +47,11 @@ impl LogEnd {
     /// The offset from which the log has records that a failback has removed. Its link would take them for the source's.
     fn missed_failback(self, forks: &Forks) -> Option<KafkaOffset> {
         let (term, end) = (Term(self.term), KafkaOffset(self.offset));
-        if self.is_segments { forks.missed_failback_of_segments(term, end) } else { forks.missed_failback(term, end) }
+        if self.is_segments {
+            forks.missed_failback_of_copy(end, |_| Some(term.leader_epoch()))
+        } else {
+            forks.missed_failback(term, end)
+        }
     }
 }
 

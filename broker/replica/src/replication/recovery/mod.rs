@@ -193,10 +193,18 @@ async fn await_partition(
 }
 
 /// The command that continues a partition from what this core has of it, which may be nothing.
-pub(super) fn keep_here(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Option<Command> {
+pub(super) async fn keep_here(
+    host: &impl ReplicaHost,
+    image: &ClusterImage,
+    group: GroupId,
+) -> Result<Command, Refusal> {
+    let kept = match holding(host, group) {
+        Holding::Nothing => durable_holding(host, group).await,
+        other => other,
+    };
     let me = host.replicas().node.0;
     let sources = Sources::of(image, &host.settings(), group);
-    choice::command(image, group, me, &[(me, holding(host, group))], sources).ok()
+    choice::command(image, group, me, &[(me, kept)], sources)
 }
 
 /// Runs the unclean elections while this core leads the controller's group.
