@@ -180,6 +180,14 @@ fn users_have_the_rights_of_their_topics() {
     let refusal = associate(writer, "orders", "orders-value");
     assert!(refusal.contains("40301") && !refusal.contains("salaries"), "{refusal}");
 
+    it.operate("acl grant writer --topic salaries --operation alter-configs");
+    let stored = it.ask(admin, "GET /subjects/salaries-value/versions/1", Value::Null);
+    let change =
+        json!({ "subject": "salaries-value", "lifecycle": "STRONG", "schema": { "schema": stored["schema"] } });
+    let guess = json!({ "resourceName": "salaries", "resourceNamespace": "n", "associations": [change] });
+    let denial = it.ask(writer, "PUT /associations/resources/id-of-salaries", guess);
+    assert!(denial["message"].as_str().unwrap().contains("Describe"), "{denial}");
+
     it.operate("acl grant writer --topic salaries --operation write");
     it.operate("acl deny writer --topic salaries --operation describe");
     assert_eq!(it.code(writer, "POST /subjects/salaries-value/versions", json!({})), 40301);

@@ -71,7 +71,7 @@ struct Call<'a> {
     state: Cow<'a, State>,
     /// The sum of the state's growths. Deletes do not lower it, because the response may hold what they remove.
     grown_bytes: usize,
-    /// Whether the user may read these versions of hidden subjects.
+    /// Whether the user may read these versions of hidden subjects. The request's own writes give it no further rights.
     readable: RefCell<HashMap<Place, bool>>,
     change: Change,
     is_lasting: bool,
@@ -135,7 +135,6 @@ impl<'a> Call<'a> {
         let before_bytes = self.state.size_bytes();
         self.state.to_mut().apply(record);
         self.grown_bytes += self.state.size_bytes().saturating_sub(before_bytes);
-        self.readable.get_mut().clear();
     }
 
     /// Writes records whose number the state decides, and not the request.
@@ -161,7 +160,6 @@ impl<'a> Call<'a> {
         let size_bytes = self.change.size_bytes;
         let result = part(self);
         if !keeps || result.is_err() {
-            self.readable.get_mut().clear();
             (self.state, self.change.deletes) = (state, deletes);
             self.change.size_bytes = size_bytes;
             self.change.records.truncate(records);

@@ -182,6 +182,10 @@ fn associate(
     let new = planned(call, resource, &change, old.as_ref(), kind)?;
     let subject = &new.key.subject;
     require_rights(call, &new)?;
+    if change.schema.is_some() {
+        // The outcome tells whether the subject has this schema.
+        call.require(Operation::Describe, subject)?;
+    }
     let normalize = change.normalize == Some(true);
     let is_stored = |sent| call.look_up(subject, sent, normalize, Deleted::Hidden).map(|found| found.is_some());
     let has_news = !change.schema.as_ref().map_or(Ok(true), is_stored)?;
