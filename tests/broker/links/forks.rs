@@ -290,5 +290,5 @@ fn no_recovery_takes_a_rehearsals_records_from_the_store() {
     cluster.node(5).stop();
     leave_only_node_5(&mut cluster);
     eventually(|| west.try_run("cluster recover orders:0 --keep 5 --execute"));
-    west.await_equal(&east, "orders", 0);
+    becomes(east.read("orders", 0), || west.read("orders", 0));
 }

@@ -81,11 +81,15 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     order_rewind(site, replica, stage, position.end.offset, rewind).await
 }
 
-/// Lets a later recovery recognise the copies that still have these records.
-async fn note_given_up(site: &impl Site, replica: &Replica, offsets: (i64, i64)) -> Result<()> {
-    let read = Reader::new(offsets).next(site, replica).await?.unwrap_or_default();
-    let Some(epoch) = each_batch(&read).next().map(|first| first.header.leader_epoch.0) else { return Ok(()) };
-    site.submit(vec![LinkChange::GiveUp { id: replica.topic_id, partition: replica.index, epoch }.into()]).await
+/// Lets a later recovery recognise segments that still have these records.
+async fn note_given_up(site: &impl Site, replica: &Replica, (from, to): (i64, i64)) -> Result<()> {
+    let epoch_at = async |offset| -> Result<Option<i32>> {
+        let read = Reader::new((offset, to)).next(site, replica).await?.unwrap_or_default();
+        Ok(each_batch(&read).next().map(|batch| batch.header.leader_epoch.0))
+    };
+    let Some(first) = epoch_at(from).await? else { return Ok(()) };
+    let epochs = (first, epoch_at(to - 1).await?.unwrap_or(first));
+    site.submit(vec![LinkChange::GiveUp { id: replica.topic_id, partition: replica.index, epochs }.into()]).await
 }
 
 /// A mirror's partition that is copied again from its source's start.

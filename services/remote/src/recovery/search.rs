@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_messages::admin::StoredPartition;
-use thalweg_model::metadata::Topic;
+use thalweg_model::metadata::{Topic, Vintage};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerId};
 use thalweg_replica::orders::recovery::LogState;
 use thalweg_replica::replication::recovery::Sources;
@@ -94,7 +94,7 @@ impl Search {
                 ObjectError::UnknownKey(_) => error.to_string(),
             });
             let copy = opened.map_err(Error::unreadable(&path))?;
-            if !has_missed_failback(topic, index, &copy) {
+            if !has_missed_failback(topic, index, Vintage::Term(head.term), &copy) {
                 copies.push(copy, !has_rival && head.claim >= self.claim);
             }
         }
@@ -139,7 +139,8 @@ async fn find_in_cuts<S: Site>(
             let Some(saved) = in_cut(shared, &cut, &topic, index).await? else { continue };
             let is_left_out = cut.topics.iter().any(|saved| saved.is_left_out && saved.id == Some(topic.id));
             let state = state_of(saved);
-            if saved.end == 0 && (saved.stale.is_some() || is_left_out) || has_missed_failback(&topic, index, &state) {
+            let is_given_up = has_missed_failback(&topic, index, Vintage::Round(file.round), &state);
+            if is_given_up || saved.end == 0 && (saved.stale.is_some() || is_left_out) {
                 wanted.push((topic, index));
             } else {
                 let is_partial = cut.topics.iter().any(|saved| saved.is_partial && saved.name == *topic.name);
@@ -173,11 +174,8 @@ async fn in_cut<'a, S: Site>(
     Ok(is_same_topic.then_some(partition))
 }
 
-/// Such a copy has given-up records. Their epochs can be higher than those of the source's records in their place.
-fn has_missed_failback(topic: &Topic, index: PartitionIndex, copy: &LogState) -> bool {
-    let epoch_from =
-        |offset: KafkaOffset| copy.epoch_before(offset.plus(1)).or(copy.epochs.first().map(|first| first.0));
-    topic.partition(index).is_some_and(|info| info.forks.missed_failback_of_copy(copy.end, epoch_from).is_some())
+fn has_missed_failback(topic: &Topic, index: PartitionIndex, vintage: Vintage, copy: &LogState) -> bool {
+    topic.partition(index).is_some_and(|info| info.forks.missed_failback(vintage, copy.end).is_some())
 }
 
 fn state_of(saved: &SavedPartition) -> LogState {

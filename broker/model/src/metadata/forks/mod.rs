@@ -87,8 +87,10 @@ pub struct Fork {
     pub epoch: LeaderEpoch,
     /// The highest epoch that was known before the fork, among the partitions that forked together.
     pub known_epoch: LeaderEpoch,
-    /// For a failback that has removed records: the epoch of the first one.
-    pub given_up_epoch: Option<LeaderEpoch>,
+    /// For a failback: the epochs of the first and the last record that it has removed.
+    pub given_up_epochs: Option<(LeaderEpoch, LeaderEpoch)>,
+    /// For a failback: the remote store's last round that had begun.
+    pub round: Option<u64>,
     pub cause: ForkCause,
     pub date: TimestampMs,
 }
@@ -103,43 +105,58 @@ struct ForkRecord {
     epoch: i32,
     known_epoch: i32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    given_up_epoch: Option<i32>,
+    given_up_epochs: Option<(i32, i32)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    round: Option<u64>,
     cause: ForkCause,
     date_ms: i64,
 }
 
 impl From<Fork> for ForkRecord {
-    fn from(Fork { number, offset, kept_end, epoch, known_epoch, given_up_epoch, cause, date }: Fork) -> Self {
-        let kept_end = (kept_end != offset).then_some(kept_end.0);
+    fn from(fork: Fork) -> Self {
         Self {
-            number,
-            offset: offset.0,
-            kept_end,
-            epoch: epoch.0,
-            known_epoch: known_epoch.0,
-            given_up_epoch: given_up_epoch.map(|epoch| epoch.0),
-            cause,
-            date_ms: date.0,
+            number: fork.number,
+            offset: fork.offset.0,
+            kept_end: (fork.kept_end != fork.offset).then_some(fork.kept_end.0),
+            epoch: fork.epoch.0,
+            known_epoch: fork.known_epoch.0,
+            given_up_epochs: fork.given_up_epochs.map(|(first, last)| (first.0, last.0)),
+            round: fork.round,
+            cause: fork.cause,
+            date_ms: fork.date.0,
         }
     }
 }
 
 impl From<ForkRecord> for Fork {
-    fn from(
-        ForkRecord { number, offset, kept_end, epoch, known_epoch, given_up_epoch, cause, date_ms }: ForkRecord,
-    ) -> Self {
-        let kept_end = KafkaOffset(kept_end.unwrap_or(offset));
+    fn from(record: ForkRecord) -> Self {
         Self {
-            number,
-            offset: KafkaOffset(offset),
-            kept_end,
-            epoch: LeaderEpoch(epoch),
-            known_epoch: LeaderEpoch(known_epoch),
-            given_up_epoch: given_up_epoch.map(LeaderEpoch),
-            cause,
-            date: TimestampMs(date_ms),
+            number: record.number,
+            offset: KafkaOffset(record.offset),
+            kept_end: KafkaOffset(record.kept_end.unwrap_or(record.offset)),
+            epoch: LeaderEpoch(record.epoch),
+            known_epoch: LeaderEpoch(record.known_epoch),
+            given_up_epochs: record.given_up_epochs.map(epochs_of),
+            round: record.round,
+            cause: record.cause,
+            date: TimestampMs(record.date_ms),
         }
     }
+}
+
+const fn epochs_of((first, last): (i32, i32)) -> (LeaderEpoch, LeaderEpoch) {
+    (LeaderEpoch(first), LeaderEpoch(last))
+}
+
+/// Tells when a copy of a partition was written last.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Vintage {
+    /// A replica's last entry, or the leader that has written a head.
+    Term(Term),
+    /// A cut or a backup.
+    Round(u64),
+    /// Segments without a log.
+    LastBatch(LeaderEpoch),
 }
 
 /// A partition's forks, oldest first. Their numbers and epochs rise.
@@ -220,28 +237,25 @@ impl Forks {
         self.offset_after_epoch(last_epoch).map_or(kept.end, |missed| missed.max(kept.start).min(kept.end))
     }
 
-    /// The offset from which a log has records that a failback has removed from the partition. `term` is that of the
-    /// log's last entry.
-    pub fn missed_failback(&self, term: Term, end: KafkaOffset) -> Option<KafkaOffset> {
-        self.failbacks_before(end).find(|fork| term < Term::from(fork.epoch)).map(|fork| fork.offset)
-    }
-
-    /// The same for a copy without Raft's terms: segments, a head or a cut. `epoch_from` gives the epoch of one of its
-    /// records from an offset on, preferably the first. A source's epochs can lie below or above the given-up ones.
-    pub fn missed_failback_of_copy(
-        &self,
-        end: KafkaOffset,
-        epoch_from: impl Fn(KafkaOffset) -> Option<LeaderEpoch>,
-    ) -> Option<KafkaOffset> {
-        let is_missed = |fork: &&Fork| {
-            let epochs = fork.given_up_epoch.zip(epoch_from(fork.offset));
-            epochs.is_some_and(|(first, found)| (first..=fork.known_epoch).contains(&found))
+    /// The offset from which a copy of the partition has records that a failback has removed. Its epochs cannot rank it,
+    /// because the source's records in their place may have lower ones.
+    pub fn missed_failback(&self, vintage: Vintage, end: KafkaOffset) -> Option<KafkaOffset> {
+        let is_missed = |failback: &&Fork| match vintage {
+            Vintage::Term(term) => term < Term::from(failback.epoch),
+            Vintage::Round(round) => Some(round) <= failback.round,
+            Vintage::LastBatch(epoch) => self.has_given_up(failback, epoch),
         };
-        self.failbacks_before(end).find(is_missed).map(|fork| fork.offset)
+        let failbacks = self.iter().filter(|fork| fork.cause == ForkCause::Failback && fork.offset < end);
+        failbacks.filter(is_missed).map(|fork| fork.offset).min()
     }
 
-    fn failbacks_before(&self, end: KafkaOffset) -> impl Iterator<Item = &Fork> {
-        self.iter().filter(move |fork| fork.cause == ForkCause::Failback && fork.offset < end)
+    fn has_given_up(&self, failback: &Fork, epoch: LeaderEpoch) -> bool {
+        // The records of an undone failover may have been deleted before the failback could see them.
+        let before = self.iter().rfind(|fork| fork.number < failback.number);
+        let undone = before.filter(|fork| fork.cause == ForkCause::Failover && fork.offset >= failback.offset);
+        let is_undone =
+            undone.is_some_and(|fork| fork.epoch <= epoch && u64::from(epoch.0.abs_diff(fork.epoch.0)) < ELECTIONS_MAX);
+        is_undone || failback.given_up_epochs.is_some_and(|(first, last)| (first..=last).contains(&epoch))
     }
 
     /// At the limit, the second fork takes the place of the first, with the lower of their offsets. A reader from
@@ -301,8 +315,8 @@ struct TopicFork {
     offsets: BTreeMap<PartitionIndex, KafkaOffset>,
     /// The end of the shared records, if a recovery's kept log has further ones.
     shared: Option<KafkaOffset>,
-    /// As [`Fork::given_up_epoch`].
-    given_up: BTreeMap<PartitionIndex, LeaderEpoch>,
+    /// As [`Fork::given_up_epochs`].
+    given_up: BTreeMap<PartitionIndex, (LeaderEpoch, LeaderEpoch)>,
 }
 
 /// The seconds since 2026. Histories that know nothing of each other, such as two restores of one cut, begin at
@@ -463,7 +477,8 @@ impl ClusterImage {
                 kept_end: *end,
                 epoch,
                 known_epoch: known,
-                given_up_epoch: fork.given_up.get(index).copied(),
+                given_up_epochs: fork.given_up.get(index).copied(),
+                round: (fork.cause == ForkCause::Failback).then_some(self.remote.round),
                 cause: fork.cause,
                 date,
             });
@@ -522,7 +537,7 @@ fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork>
     let offsets = (0..).map(PartitionIndex).zip(ends.into_iter().map(KafkaOffset)).collect();
     let returned = after.mirror.iter().filter(|_| cause == ForkCause::Failback).flat_map(|mirror| &mirror.partitions);
     let given_up = (0..).map(PartitionIndex).zip(returned);
-    let given_up = given_up.filter_map(|(index, known)| Some((index, LeaderEpoch(known.given_up_epoch?)))).collect();
+    let given_up = given_up.filter_map(|(index, known)| Some((index, epochs_of(known.given_up_epochs?)))).collect();
     Some(TopicFork { id: after.id, cause, offsets, shared: None, given_up })
 }
 

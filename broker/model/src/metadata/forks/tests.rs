@@ -93,9 +93,10 @@ fn a_kept_log_shares_nothing_after_a_fork_that_it_has_missed() {
 fn forks(all: &[(ForkCause, i64, i32, i32)]) -> Forks {
     let mut forks = Forks::default();
     for (number, (cause, offset, known_epoch, epoch)) in (1..).zip(all.iter().copied()) {
-        let (number, kept_end, given_up_epoch) = (ForkNumber(number), None, None);
+        let (number, kept_end, given_up_epochs, round) = (ForkNumber(number), None, None, Some(70));
         forks.push(
-            ForkRecord { number, offset, kept_end, epoch, known_epoch, given_up_epoch, cause, date_ms: 0 }.into(),
+            ForkRecord { number, offset, kept_end, epoch, known_epoch, given_up_epochs, round, cause, date_ms: 0 }
+                .into(),
         );
     }
     forks
@@ -229,15 +230,22 @@ fn a_partition_that_is_added_after_a_restore_shares_no_epoch_with_the_original()
 }
 
 #[test]
-fn only_a_log_from_before_a_failback_has_missed_it() {
-    let mut rehearsal = forks(&[(ForkCause::Failover, 3, 7, 500_000), (ForkCause::Failback, 3, 500_001, 510_001)]);
-    let term = |epoch| Term::from(LeaderEpoch(epoch));
+fn only_a_copy_from_before_a_failback_has_missed_it() {
+    let rehearsal = forks(&[(ForkCause::Failover, 3, 7, 500_000), (ForkCause::Failback, 3, 500_001, 510_001)]);
+    let mut repair = forks(&[(ForkCause::Failback, 3, 11_003, 510_001)]);
+    repair.0.last_mut().unwrap().given_up_epochs = Some(epochs_of((1, 1)));
+    let term = |epoch| Vintage::Term(Term::from(LeaderEpoch(epoch)));
+    let batch = |epoch| Vintage::LastBatch(LeaderEpoch(epoch));
 
-    let of_log = |epoch, end| rehearsal.missed_failback(term(epoch), KafkaOffset(end));
-    assert_eq!([of_log(500_000, 6), of_log(500_000, 3), of_log(510_001, 6)], [Some(KafkaOffset(3)), None, None]);
-
-    let of_copy = |forks: &Forks, epoch| forks.missed_failback_of_copy(KafkaOffset(6), |_| Some(LeaderEpoch(epoch)));
-    assert_eq!(of_copy(&rehearsal, 500_000), None, "it has removed nothing");
-    rehearsal.0.last_mut().unwrap().given_up_epoch = Some(LeaderEpoch(500_000));
-    assert_eq!([500_000, 7, 600_000].map(|epoch| of_copy(&rehearsal, epoch)), [Some(KafkaOffset(3)), None, None]);
+    for (forks, missed, current) in [
+        (&rehearsal, term(500_000), term(510_001)),
+        (&rehearsal, Vintage::Round(70), Vintage::Round(71)),
+        (&rehearsal, batch(500_001), batch(7)),
+        (&rehearsal, batch(500_000), batch(600_000)),
+        (&repair, batch(1), batch(10_002)),
+    ] {
+        assert_eq!(forks.missed_failback(missed, KafkaOffset(6)), Some(KafkaOffset(3)), "{missed:?}");
+        assert_eq!(forks.missed_failback(missed, KafkaOffset(3)), None, "{missed:?}");
+        assert_eq!(forks.missed_failback(current, KafkaOffset(6)), None, "{current:?}");
+    }
 }

@@ -79,10 +79,10 @@ impl ClusterImage {
                     partition.recopy_end = Some(end);
                 }
             }),
-            LinkChange::GiveUp { id, partition, epoch } => self.change_mirror(id, |mirror| {
+            LinkChange::GiveUp { id, partition, epochs } => self.change_mirror(id, |mirror| {
                 let found = usize::try_from(partition).ok().and_then(|index| mirror.partitions.get_mut(index));
                 if let Some(partition) = found {
-                    partition.given_up_epoch.get_or_insert(epoch);
+                    partition.given_up_epochs.get_or_insert(epochs);
                 }
             }),
             LinkChange::Resume { id, source_ends } => {

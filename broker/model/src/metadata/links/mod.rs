@@ -162,9 +162,9 @@ pub struct MirrorPartition {
     /// The source's end when the link last emptied the partition to copy it again. Needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recopy_end: Option<i64>,
-    /// The leader epoch of the first record that its return removes. Needs cluster level 7.
+    /// The leader epochs of the first and the last record that its return removes. Needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub given_up_epoch: Option<i32>,
+    pub given_up_epochs: Option<(i32, i32)>,
 }
 
 /// Keeps producers from a topic that another cluster takes over.
@@ -319,11 +319,11 @@ pub enum LinkChange {
         partition: i32,
         end: i64,
     },
-    /// A returning mirror is about to remove its own records, of which the first has this epoch. Needs cluster level 7.
+    /// A returning mirror is about to remove its own records, with this first and last epoch. Needs cluster level 7.
     GiveUp {
         id: Uuid,
         partition: i32,
-        epoch: i32,
+        epochs: (i32, i32),
     },
     /// Lets the link copy these deleted topics again. Needs cluster level 7.
     Readmit {

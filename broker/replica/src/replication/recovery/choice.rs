@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, Command, Forks, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, Command, Forks, PartitionInfo, Vintage};
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_storage::io::PlantedBug;
@@ -46,12 +46,9 @@ pub struct LogEnd {
 impl LogEnd {
     /// The offset from which the log has records that a failback has removed. Its link would take them for the source's.
     fn missed_failback(self, forks: &Forks) -> Option<KafkaOffset> {
-        let (term, end) = (Term(self.term), KafkaOffset(self.offset));
-        if self.is_segments {
-            forks.missed_failback_of_copy(end, |_| Some(term.leader_epoch()))
-        } else {
-            forks.missed_failback(term, end)
-        }
+        let term = Term(self.term);
+        let vintage = if self.is_segments { Vintage::LastBatch(term.leader_epoch()) } else { Vintage::Term(term) };
+        forks.missed_failback(vintage, KafkaOffset(self.offset))
     }
 }
 
