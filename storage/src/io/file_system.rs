@@ -28,34 +28,37 @@ impl FileSystem {
         rustix::fs::syncfs(&self.0)?;
         let own_device = self.0.metadata()?.dev();
 
-        let mut flushed = Vec::new();
+        let mut is_flushed = false;
         for dir in dirs {
-            let Some(device) = unless_missing(fs::metadata(dir))?.map(|found| found.dev()) else { continue };
-            if flushed.contains(&device) {
-                continue;
+            let Some(found) = unless_missing(fs::metadata(dir))? else { continue };
+            if found.dev() != own_device {
+                sync_files_in(dir, usize::MAX)?;
+                unless_missing(File::open(dir))?.map(|dir| dir.sync_all()).transpose()?;
+            } else if !is_flushed {
+                // `syncfs` can end with writes in the drive's cache. The sync of any file flushes that.
+                is_flushed = sync_files_in(dir, 1)? > 0;
             }
-            let Some(file) = unless_missing(any_file_in(dir))? else { continue };
-            if device != own_device {
-                rustix::fs::syncfs(&file)?;
-            }
-            // `syncfs` can end with writes in the drive's cache. The sync of any file flushes that.
-            file.sync_data()?;
-            flushed.push(device);
         }
         Ok(())
     }
 }
 
-fn any_file_in(dir: &Path) -> io::Result<File> {
-    for entry in fs::read_dir(dir)? {
+/// Returns their number.
+fn sync_files_in(dir: &Path, count_max: usize) -> io::Result<usize> {
+    let mut count = 0;
+    for entry in unless_missing(fs::read_dir(dir))?.into_iter().flatten() {
         let entry = entry?;
+        if count == count_max {
+            break;
+        }
         if entry.file_type()?.is_file()
             && let Some(file) = unless_missing(File::open(entry.path()))?
         {
-            return Ok(file);
+            file.sync_data()?;
+            count += 1;
         }
     }
-    Err(io::ErrorKind::NotFound.into())
+    Ok(count)
 }
 
 fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
