@@ -6,10 +6,14 @@ use serde::Serialize;
 use thalweg_client::{Brokers, To, check_with_message, text};
 use thalweg_messages::pattern::{MisleadingName, check_name};
 use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use thalweg_protocol::messages::describe_client_quotas_request::ComponentData;
 use thalweg_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
 use crate::Result;
-use crate::lists::{Limits, Pieces, only};
+use crate::lists::{Limits, Pieces, omitted, only};
+
+const MATCH_NAME: i8 = 0;
+const MATCH_DEFAULT: i8 = 1;
 
 /// Each changed limit has a weight of 1.
 const LIMITS: Limits = Limits { weight_max: 1000, ..Limits::of_items(1000) };
@@ -65,7 +69,19 @@ pub fn user_of(entity: &Entity) -> Option<&str> {
 }
 
 pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Vec<Quota>> {
-    let response = brokers.call(to, &DescribeClientQuotasRequest::default()).await?;
+    containing(brokers, to, &Entity::new()).await
+}
+
+/// The quotas whose entities have all these parts.
+pub async fn containing(brokers: &mut impl Brokers, to: To, parts: &Entity) -> Result<Vec<Quota>> {
+    let components = parts.iter().map(|(kind, name)| {
+        ComponentData::default()
+            .with_entity_type(text(kind))
+            .with_match_type(if name.is_some() { MATCH_NAME } else { MATCH_DEFAULT })
+            .with_match(name.as_deref().map(text))
+    });
+    let request = DescribeClientQuotasRequest::default().with_components(components.collect());
+    let response = brokers.call(to, &request).await?;
     check_with_message("cannot list the quotas", response.error_code, response.error_message.as_deref())?;
     let quotas = response.entries.into_iter().flatten().map(|entry| {
         let parts =
@@ -81,7 +97,7 @@ pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Vec<Quota>> {
 }
 
 pub async fn limits_of(brokers: &mut impl Brokers, to: To, entity: &Entity) -> Result<BTreeMap<String, f64>> {
-    let found = list(brokers, to).await?.into_iter().find(|quota| quota.entity == *entity);
+    let found = containing(brokers, to, entity).await?.into_iter().find(|quota| quota.entity == *entity);
     Ok(found.map(|quota| quota.limits).unwrap_or_default())
 }
 
@@ -129,7 +145,8 @@ async fn alter_piece(
         let outcome = check_with_message("cannot change the quota", result.error_code, result.error_message.as_deref());
         outcomes.insert(parts.collect::<Entity>(), outcome);
     }
-    Ok(changes.iter().map(|change| outcomes.remove(&change.entity).unwrap_or(Ok(()))).collect())
+    let missing = || omitted("cannot change the quota".to_owned());
+    Ok(changes.iter().map(|change| outcomes.remove(&change.entity).unwrap_or_else(missing)).collect())
 }
 
 impl Change {

@@ -173,11 +173,22 @@ pub fn host(text: &str) -> Result<String, &'static str> {
 }
 
 pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Rules> {
+    describe(brokers, to, None).await
+}
+
+/// Those of `wanted` that the cluster lacks. For one principal, it reads only that one's rules.
+pub async fn missing(brokers: &mut impl Brokers, to: To, wanted: &Rules) -> Result<Vec<Rule>> {
+    let first = wanted.first().map(|rule| rule.principal.as_str());
+    let sole = first.filter(|first| wanted.iter().all(|rule| rule.principal == *first));
+    Ok(wanted.difference(&describe(brokers, to, sole).await?).cloned().collect())
+}
+
+async fn describe(brokers: &mut impl Brokers, to: To, principal: Option<&str>) -> Result<Rules> {
     let request = DescribeAclsRequest::default()
         .with_resource_type_filter(ANY)
         .with_resource_name_filter(None)
         .with_pattern_type_filter(ANY)
-        .with_principal_filter(None)
+        .with_principal_filter(principal.map(text))
         .with_host_filter(None)
         .with_operation(ANY)
         .with_permission_type(ANY);

@@ -89,7 +89,7 @@ fn create(global: &Global, Create { users, rights }: &Create, permission: Permis
     }
     let mut cluster = Cluster::connect(global)?;
     unknown::note_in_rules(&mut cluster, &wanted);
-    let created = wanted.difference(&rules::list(&mut cluster)?).cloned().collect();
+    let created = rules::missing(&mut cluster, &wanted)?;
     let applied = rules::apply(&mut cluster, Change { created, ..Change::default() }, rights.dry_run)?;
     global.output().emit(&applied, Applied::text)
 }

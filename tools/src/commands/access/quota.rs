@@ -150,8 +150,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         }
         Command::List(_) => {}
     }
-    let mut quotas = wait(quotas::list(cluster.brokers(), To::Any))?;
-    quotas.retain(|quota| entity.iter().all(|(kind, name)| quota.entity.get(kind) == Some(name)));
+    let quotas = wait(quotas::containing(cluster.brokers(), To::Any, &entity))?;
     global.output().emit(&List { quotas }, text_of)
 }
 

@@ -15,6 +15,10 @@ pub(super) fn list(cluster: &mut Cluster) -> Result<Rules, Failure> {
     wait(rules::list(cluster.brokers(), To::Any))
 }
 
+pub(super) fn missing(cluster: &mut Cluster, wanted: &Rules) -> Result<Vec<Rule>, Failure> {
+    wait(rules::missing(cluster.brokers(), To::Any, wanted))
+}
+
 #[derive(Serialize)]
 pub(super) struct Applied {
     #[serde(flatten)]

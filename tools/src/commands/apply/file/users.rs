@@ -35,6 +35,9 @@ pub(super) fn read(Member { key: name, place, node }: &Member, folder: &Path) ->
     if !fields.is_literal()? && name.starts_with("User:") {
         return Err(place.fail("write a user's name without `User:`"));
     }
+    if i16::try_from(name.len()).is_err() {
+        return Err(place.fail("a user's name has at most 32 767 bytes"));
+    }
     let known = MECHANISMS.map(|(mechanism, _)| mechanism);
     Ok(User {
         place: place.clone(),
