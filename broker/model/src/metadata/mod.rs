@@ -30,7 +30,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use command::{Command, Endpoint, Outcome, Rejection};
-pub use forks::{Fork, ForkCause, ForkNumber, ForkStep, ForkedPartition, Forks, Vintage, clock_number};
+pub use forks::{
+    Fork, ForkCause, ForkNumber, ForkStep, ForkedPartition, Forks, Missed, Removal, Vintage, clock_number,
+};
 pub use generation::{Branch, Generation};
 use imbl::ordmap::DiffItem;
 use imbl::{HashMap, OrdMap, OrdSet, Vector};

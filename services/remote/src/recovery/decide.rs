@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** the log's end falls only if a later leader has replaced its last records, and no committed log start is undone.
 
+use thalweg_model::metadata::{Forks, Missed, Vintage};
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::RaftIndex;
 use thalweg_replica::orders::recovery::LogState;
@@ -56,6 +57,29 @@ pub(super) fn latest(copies: &[LogState]) -> Option<LogState> {
     let latest = whole.reduce(|best, copy| if is_later(copy, best) { copy } else { best })?;
     let start = copies.iter().filter(|copy| agree(copy, latest)).map(|copy| copy.start).max()?;
     Some(starting_at(latest.clone(), start))
+}
+
+/// The part of a copy that no failback has removed. `None` if that is of no use.
+pub(super) fn without_removed(copy: LogState, forks: Option<&Forks>, vintage: Vintage) -> Option<LogState> {
+    match forks.and_then(|forks| forks.missed_failback(vintage, copy.end)) {
+        Some(missed) => ending_at(copy, missed),
+        None => Some(copy),
+    }
+}
+
+/// As a replica's rewind does.
+fn ending_at(mut copy: LogState, Missed { offset, stable }: Missed) -> Option<LogState> {
+    let stable = stable.filter(|_| copy.start < offset)?;
+    copy.list.truncate(offset);
+    copy.list.cap_stable_offsets(stable);
+    copy.open.retain(|(_, first)| *first < offset);
+    Some(LogState {
+        local_start: offset,
+        end: offset,
+        epochs: copy.epochs_before(offset),
+        names_the_uncommitted: false,
+        ..copy
+    })
 }
 
 fn is_whole(copy: &LogState) -> bool {
@@ -134,6 +158,20 @@ pub(super) mod tests {
         assert_eq!(outcome(&empty, &[head(0..40, 1, 9), cut(0..50, 1)], true), "restart 0..50");
         assert_eq!(outcome(&replica(0..20, 1, 3), &[head(0..60, 1, 9), cut(0..50, 1)], true), "restart 0..60");
         assert_eq!(outcome(&replica(0..50, 1, 0), &[cut(0..50, 1)], false), "keep");
+    }
+
+    #[test]
+    fn a_copy_from_before_a_failback_gives_its_shared_records() {
+        let mut rehearsed = head(2..19, 1, 9);
+        rehearsed.epochs.push((LeaderEpoch(500_000), KafkaOffset(7)));
+        let missed =
+            |offset, stable: Option<i64>| Missed { offset: KafkaOffset(offset), stable: stable.map(KafkaOffset) };
+        assert_eq!(ending_at(rehearsed.clone(), missed(7, None)), None);
+        assert_eq!(ending_at(rehearsed.clone(), missed(2, Some(2))), None);
+
+        let shared = Vec::from_iter(ending_at(rehearsed, missed(7, Some(5))));
+        assert_eq!(outcome(&replica(0..0, 9, 0), &shared, true), "restart 2..7");
+        assert_eq!(outcome(&replica(2..12, 1, 9), &shared, true), "keep");
     }
 
     #[test]

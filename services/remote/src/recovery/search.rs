@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_messages::admin::StoredPartition;
-use thalweg_model::metadata::{Topic, Vintage};
+use thalweg_model::metadata::{Forks, Topic, Vintage};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerId};
 use thalweg_replica::orders::recovery::LogState;
 use thalweg_replica::replication::recovery::Sources;
@@ -49,7 +49,7 @@ struct InCut {
     state: LogState,
     round: u64,
     has_rival: bool,
-    /// It ends with its remote segments, and does not name the committed transactions that are open there.
+    /// It ends with its remote segments or at a failback, and does not name all transactions that are open there.
     is_partial: bool,
 }
 
@@ -94,7 +94,7 @@ impl Search {
                 ObjectError::UnknownKey(_) => error.to_string(),
             });
             let copy = opened.map_err(Error::unreadable(&path))?;
-            if !has_missed_failback(topic, index, Vintage::Term(head.term), &copy) {
+            if let Some(copy) = decide::without_removed(copy, forks_of(topic, index), Vintage::Term(head.term)) {
                 copies.push(copy, !has_rival && head.claim >= self.claim);
             }
         }
@@ -138,14 +138,15 @@ async fn find_in_cuts<S: Site>(
         for (topic, index) in std::mem::take(&mut wanted) {
             let Some(saved) = in_cut(shared, &cut, &topic, index).await? else { continue };
             let is_left_out = cut.topics.iter().any(|saved| saved.is_left_out && saved.id == Some(topic.id));
-            let state = state_of(saved);
-            let is_given_up = has_missed_failback(&topic, index, Vintage::Round(file.round), &state);
-            if is_given_up || saved.end == 0 && (saved.stale.is_some() || is_left_out) {
-                wanted.push((topic, index));
-            } else {
-                let is_partial = cut.topics.iter().any(|saved| saved.is_partial && saved.name == *topic.name);
+            let is_absent = saved.end == 0 && (saved.stale.is_some() || is_left_out);
+            let state = decide::without_removed(state_of(saved), forks_of(&topic, index), Vintage::Round(file.round));
+            if let Some(state) = state.filter(|_| !is_absent) {
+                let is_partial = state.end.0 < saved.end
+                    || cut.topics.iter().any(|saved| saved.is_partial && saved.name == *topic.name);
                 let in_cut = InCut { state, round: file.round, has_rival: cut.has_rival, is_partial };
                 found.insert(PartitionId { topic: topic.id, index }, in_cut);
+            } else {
+                wanted.push((topic, index));
             }
         }
     }
@@ -174,8 +175,8 @@ async fn in_cut<'a, S: Site>(
     Ok(is_same_topic.then_some(partition))
 }
 
-fn has_missed_failback(topic: &Topic, index: PartitionIndex, vintage: Vintage, copy: &LogState) -> bool {
-    topic.partition(index).is_some_and(|info| info.forks.missed_failback(vintage, copy.end).is_some())
+fn forks_of(topic: &Topic, index: PartitionIndex) -> Option<&Forks> {
+    topic.partition(index).map(|info| &info.forks)
 }
 
 fn state_of(saved: &SavedPartition) -> LogState {

@@ -3,6 +3,8 @@
 //! [`Command::Fork`] records them in the same step as the change that lets the new history begin. Partitions,
 //! coordinators and the registry then follow the record, each on its own.
 
+mod failbacks;
+
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft_types::{GroupId, Term};
 use uuid::Uuid;
 
+pub use self::failbacks::{Missed, Removal, Vintage};
 use super::{
     ClusterImage, ClusterLevel, Command, LinkChange, Origin, Outcome, PartitionInfo, Rejection, RemoteCommand, Topic,
 };
@@ -87,10 +90,8 @@ pub struct Fork {
     pub epoch: LeaderEpoch,
     /// The highest epoch that was known before the fork, among the partitions that forked together.
     pub known_epoch: LeaderEpoch,
-    /// For a failback: the epochs of the first and the last record that it has removed.
-    pub given_up_epochs: Option<(LeaderEpoch, LeaderEpoch)>,
-    /// For a failback: the remote store's last round that had begun.
-    pub round: Option<u64>,
+    /// Present for a failback, and for a fork that has taken the place of one.
+    pub removal: Option<Removal>,
     pub cause: ForkCause,
     pub date: TimestampMs,
 }
@@ -105,9 +106,7 @@ struct ForkRecord {
     epoch: i32,
     known_epoch: i32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    given_up_epochs: Option<(i32, i32)>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    round: Option<u64>,
+    removal: Option<Removal>,
     cause: ForkCause,
     date_ms: i64,
 }
@@ -120,8 +119,7 @@ impl From<Fork> for ForkRecord {
             kept_end: (fork.kept_end != fork.offset).then_some(fork.kept_end.0),
             epoch: fork.epoch.0,
             known_epoch: fork.known_epoch.0,
-            given_up_epochs: fork.given_up_epochs.map(|(first, last)| (first.0, last.0)),
-            round: fork.round,
+            removal: fork.removal,
             cause: fork.cause,
             date_ms: fork.date.0,
         }
@@ -136,27 +134,11 @@ impl From<ForkRecord> for Fork {
             kept_end: KafkaOffset(record.kept_end.unwrap_or(record.offset)),
             epoch: LeaderEpoch(record.epoch),
             known_epoch: LeaderEpoch(record.known_epoch),
-            given_up_epochs: record.given_up_epochs.map(epochs_of),
-            round: record.round,
+            removal: record.removal,
             cause: record.cause,
             date: TimestampMs(record.date_ms),
         }
     }
-}
-
-const fn epochs_of((first, last): (i32, i32)) -> (LeaderEpoch, LeaderEpoch) {
-    (LeaderEpoch(first), LeaderEpoch(last))
-}
-
-/// Tells when a copy of a partition was written last.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Vintage {
-    /// A replica's last entry, or the leader that has written a head.
-    Term(Term),
-    /// A cut or a backup.
-    Round(u64),
-    /// Segments without a log.
-    LastBatch(LeaderEpoch),
 }
 
 /// A partition's forks, oldest first. Their numbers and epochs rise.
@@ -237,27 +219,6 @@ impl Forks {
         self.offset_after_epoch(last_epoch).map_or(kept.end, |missed| missed.max(kept.start).min(kept.end))
     }
 
-    /// The offset from which a copy of the partition has records that a failback has removed. Its epochs cannot rank it,
-    /// because the source's records in their place may have lower ones.
-    pub fn missed_failback(&self, vintage: Vintage, end: KafkaOffset) -> Option<KafkaOffset> {
-        let is_missed = |failback: &&Fork| match vintage {
-            Vintage::Term(term) => term < Term::from(failback.epoch),
-            Vintage::Round(round) => Some(round) <= failback.round,
-            Vintage::LastBatch(epoch) => self.has_given_up(failback, epoch),
-        };
-        let failbacks = self.iter().filter(|fork| fork.cause == ForkCause::Failback && fork.offset < end);
-        failbacks.filter(is_missed).map(|fork| fork.offset).min()
-    }
-
-    fn has_given_up(&self, failback: &Fork, epoch: LeaderEpoch) -> bool {
-        // The records of an undone failover may have been deleted before the failback could see them.
-        let before = self.iter().rfind(|fork| fork.number < failback.number);
-        let undone = before.filter(|fork| fork.cause == ForkCause::Failover && fork.offset >= failback.offset);
-        let is_undone =
-            undone.is_some_and(|fork| fork.epoch <= epoch && u64::from(epoch.0.abs_diff(fork.epoch.0)) < ELECTIONS_MAX);
-        is_undone || failback.given_up_epochs.is_some_and(|(first, last)| (first..=last).contains(&epoch))
-    }
-
     /// At the limit, the second fork takes the place of the first, with the lower of their offsets. A reader from
     /// between the two then repeats some records, and skips none.
     fn push(&mut self, fork: Fork) {
@@ -265,6 +226,7 @@ impl Forks {
         if self.0.len() > FORKS_PER_PARTITION_MAX
             && let [first, second, ..] = self.0.as_mut_slice()
         {
+            second.removal = Removal::merged(first, second);
             second.offset = second.offset.min(first.offset);
             self.0.remove(0);
         }
@@ -315,8 +277,6 @@ struct TopicFork {
     offsets: BTreeMap<PartitionIndex, KafkaOffset>,
     /// The end of the shared records, if a recovery's kept log has further ones.
     shared: Option<KafkaOffset>,
-    /// As [`Fork::given_up_epochs`].
-    given_up: BTreeMap<PartitionIndex, (LeaderEpoch, LeaderEpoch)>,
 }
 
 /// The seconds since 2026. Histories that know nothing of each other, such as two restores of one cut, begin at
@@ -427,7 +387,7 @@ impl ClusterImage {
 
         self.change_partition(id, index.0, |info| info.recovery.awaits_fork = false)?;
         let offsets = BTreeMap::from([(index, offset)]);
-        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets, shared, given_up: BTreeMap::new() }])
+        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets, shared }])
     }
 
     fn execute_and_find_forks(&mut self, command: Command) -> Result<Vec<TopicFork>, Rejection> {
@@ -471,14 +431,16 @@ impl ClusterImage {
             self.forked.remove(&(info.forks.last_number(), info.group));
             self.forked.insert((number, info.group));
             let offset = fork.shared.unwrap_or(*end);
+            let returned = topic.mirror.as_ref().filter(|_| fork.cause == ForkCause::Failback);
+            let known_to_link = returned.and_then(|mirror| mirror.partitions.get(usize::try_from(index.0).ok()?));
+            let removal = known_to_link.map(|partition| Removal::of(partition, self.remote.round));
             info.forks.push(Fork {
                 number,
                 offset,
                 kept_end: *end,
                 epoch,
                 known_epoch: known,
-                given_up_epochs: fork.given_up.get(index).copied(),
-                round: (fork.cause == ForkCause::Failback).then_some(self.remote.round),
+                removal,
                 cause: fork.cause,
                 date,
             });
@@ -535,10 +497,7 @@ fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork>
     };
 
     let offsets = (0..).map(PartitionIndex).zip(ends.into_iter().map(KafkaOffset)).collect();
-    let returned = after.mirror.iter().filter(|_| cause == ForkCause::Failback).flat_map(|mirror| &mirror.partitions);
-    let given_up = (0..).map(PartitionIndex).zip(returned);
-    let given_up = given_up.filter_map(|(index, known)| Some((index, epochs_of(known.given_up_epochs?)))).collect();
-    Some(TopicFork { id: after.id, cause, offsets, shared: None, given_up })
+    Some(TopicFork { id: after.id, cause, offsets, shared: None })
 }
 
 #[cfg(test)]

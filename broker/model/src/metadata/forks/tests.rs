@@ -93,11 +93,11 @@ fn a_kept_log_shares_nothing_after_a_fork_that_it_has_missed() {
 fn forks(all: &[(ForkCause, i64, i32, i32)]) -> Forks {
     let mut forks = Forks::default();
     for (number, (cause, offset, known_epoch, epoch)) in (1..).zip(all.iter().copied()) {
-        let (number, kept_end, given_up_epochs, round) = (ForkNumber(number), None, None, Some(70));
-        forks.push(
-            ForkRecord { number, offset, kept_end, epoch, known_epoch, given_up_epochs, round, cause, date_ms: 0 }
-                .into(),
-        );
+        let removal =
+            (cause == ForkCause::Failback).then_some(Removal { round: 70, epochs: None, stable: Some(offset) });
+        let number = ForkNumber(number);
+        forks
+            .push(ForkRecord { number, offset, kept_end: None, epoch, known_epoch, removal, cause, date_ms: 0 }.into());
     }
     forks
 }
@@ -233,7 +233,7 @@ fn a_partition_that_is_added_after_a_restore_shares_no_epoch_with_the_original()
 fn only_a_copy_from_before_a_failback_has_missed_it() {
     let rehearsal = forks(&[(ForkCause::Failover, 3, 7, 500_000), (ForkCause::Failback, 3, 500_001, 510_001)]);
     let mut repair = forks(&[(ForkCause::Failback, 3, 11_003, 510_001)]);
-    repair.0.last_mut().unwrap().given_up_epochs = Some(epochs_of((1, 1)));
+    repair.0.last_mut().unwrap().removal.as_mut().unwrap().epochs = Some((1, 1));
     let term = |epoch| Vintage::Term(Term::from(LeaderEpoch(epoch)));
     let batch = |epoch| Vintage::LastBatch(LeaderEpoch(epoch));
 
@@ -244,8 +244,19 @@ fn only_a_copy_from_before_a_failback_has_missed_it() {
         (&rehearsal, batch(500_000), batch(600_000)),
         (&repair, batch(1), batch(10_002)),
     ] {
-        assert_eq!(forks.missed_failback(missed, KafkaOffset(6)), Some(KafkaOffset(3)), "{missed:?}");
+        let from_3 = Missed { offset: KafkaOffset(3), stable: Some(KafkaOffset(3)) };
+        assert_eq!(forks.missed_failback(missed, KafkaOffset(6)), Some(from_3), "{missed:?}");
         assert_eq!(forks.missed_failback(missed, KafkaOffset(3)), None, "{missed:?}");
         assert_eq!(forks.missed_failback(current, KafkaOffset(6)), None, "{current:?}");
+    }
+}
+
+#[test]
+fn a_failback_is_remembered_beyond_the_limit_of_forks() {
+    let mut history = vec![(ForkCause::Failback, 3, 0, 500_000)];
+    for later in 1..20 {
+        history.push((ForkCause::Failover, 8, 0, 500_000 + 10_000 * later));
+        let missed = |round| forks(&history).missed_failback(Vintage::Round(round), KafkaOffset(6)).map(|it| it.offset);
+        assert_eq!([missed(70), missed(71)], [Some(KafkaOffset(3)), None], "{later}");
     }
 }

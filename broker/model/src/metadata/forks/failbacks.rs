@@ -1,0 +1,83 @@
+//! Recognises the copies of a partition that still have records which a failback has removed.
+//!
+//! Epochs cannot rank such a copy, because the source's records in their place may have lower ones.
+
+use serde::{Deserialize, Serialize};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_raft_types::Term;
+
+use super::{ELECTIONS_MAX, Fork, ForkCause, Forks};
+use crate::metadata::MirrorPartition;
+
+/// What a failback's fork knows about the records from its offset on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Removal {
+    /// The remote store's last round that had begun.
+    pub(super) round: u64,
+    /// The leader epochs of the first and the last removed record.
+    pub(super) epochs: Option<(i32, i32)>,
+    /// As in [`Missed`].
+    pub(super) stable: Option<i64>,
+}
+
+/// Tells when a copy of a partition was written last.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Vintage {
+    /// A replica's last entry, or the leader that has written a head.
+    Term(Term),
+    /// A cut or a backup.
+    Round(u64),
+    /// Segments without a log.
+    LastBatch(LeaderEpoch),
+}
+
+/// The point from which a copy has removed records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Missed {
+    pub offset: KafkaOffset,
+    /// No transaction that is open at `offset` began before this one. `None` if the copy's earlier records are of no
+    /// use either, because compaction may have dropped some in favour of removed ones.
+    pub stable: Option<KafkaOffset>,
+}
+
+impl Removal {
+    pub(super) fn of(partition: &MirrorPartition, round: u64) -> Self {
+        let is_copied_again = partition.starts_over || partition.recopy_end.is_some();
+        Self { round, epochs: partition.given_up_epochs, stable: (!is_copied_again).then_some(partition.end.stable) }
+    }
+
+    /// For a fork that takes the place of an earlier one.
+    pub(super) fn merged(earlier: &Fork, later: &Fork) -> Option<Self> {
+        let is_same_point = earlier.offset == later.offset;
+        let removal = later.removal.or(earlier.removal)?;
+        let earlier_stable = earlier.removal.map_or(removal.stable, |earlier| earlier.stable);
+        Some(Self { stable: removal.stable.min(earlier_stable).filter(|_| is_same_point), ..removal })
+    }
+}
+
+impl Forks {
+    /// `None` unless the copy, which ends at `end`, has records that a failback has removed.
+    pub fn missed_failback(&self, vintage: Vintage, end: KafkaOffset) -> Option<Missed> {
+        let missed = self.iter().filter(|fork| fork.offset < end).filter_map(|fork| {
+            let removal = fork.removal?;
+            let is_older = match vintage {
+                Vintage::Term(term) => term < Term::from(fork.epoch),
+                Vintage::Round(round) => round <= removal.round,
+                Vintage::LastBatch(epoch) => {
+                    let is_removed = removal.epochs.is_some_and(|(first, last)| (first..=last).contains(&epoch.0));
+                    is_removed || self.is_undone_by(fork, epoch)
+                }
+            };
+            is_older.then_some(Missed { offset: fork.offset, stable: removal.stable.map(KafkaOffset) })
+        });
+        missed.min_by_key(|missed| missed.offset)
+    }
+
+    /// Whether the epoch is of a failover that the failback has undone. Its records may have been deleted before that.
+    fn is_undone_by(&self, failback: &Fork, epoch: LeaderEpoch) -> bool {
+        let Some(before) = self.iter().rfind(|fork| fork.number < failback.number) else { return false };
+        let is_near = before.epoch <= epoch && u64::from(epoch.0.abs_diff(before.epoch.0)) < ELECTIONS_MAX;
+        before.cause == ForkCause::Failover && before.offset >= failback.offset && is_near
+    }
+}
