@@ -8,7 +8,7 @@ use crate::loss::{Consent, LossKind, Losses};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StoreRequest {
-    /// With `topic`, it includes that topic's partitions.
+    /// With `topic`, it is of that topic alone, and includes its partitions.
     Status {
         topic: Option<String>,
     },

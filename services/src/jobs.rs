@@ -16,7 +16,7 @@ pub type Reply<T> = oneshot::Sender<T>;
 pub enum Job {
     Mirror { group: GroupId, epoch: LeaderEpoch, order: mirror::Order, reply: Reply<Result<mirror::Done, OrderError>> },
     Upload { group: GroupId, term: Term, order: remote::Order, reply: Reply<Result<remote::Done, OrderError>> },
-    Scan { reply: Reply<Result<Vec<remote::Standing>>> },
+    Scan { topic: Option<String>, reply: Reply<Result<Vec<remote::Standing>>> },
     Inventory { reply: Reply<Result<remote::Inventory>> },
     Submit { commands: Vec<Command>, reply: Reply<Result<()>> },
     Place { wanted: Vec<Placing>, reply: Reply<Vec<Result<Vec<Vec<i32>>, String>>> },

@@ -192,7 +192,7 @@ impl<S: Site> Node<S> {
             self.reader.tidy();
             if site.settings().remote.is_enabled {
                 self.reconcile(site.members().await.controller == Some(site.node()));
-                if let Ok(led) = site.scan().await {
+                if let Ok(led) = site.scan(None).await {
                     if self.shared.owner().is_ok() {
                         self.uploader.start_due(&led);
                         self.pager.start_due(&led);
@@ -306,9 +306,14 @@ impl<S: Site> Node<S> {
                 lead.ok_or_else(|| Error::Unavailable("the controller's leader is changing".to_owned()))?
                     .answer(*request)
             }
-            NodeRequest::Status { topic } => {
-                self.led.replace(self.shared.site.scan().await?);
-                Ok(StoreReply::Node(self.status(topic.as_deref())))
+            NodeRequest::Status { topic: None } => {
+                self.led.replace(self.shared.site.scan(None).await?);
+                Ok(StoreReply::Node(self.status()))
+            }
+            NodeRequest::Status { topic: Some(topic) } => {
+                let led = self.shared.site.scan(Some(&topic)).await?;
+                let partitions = led.iter().map(partition_status).collect();
+                Ok(StoreReply::Node(NodeStatus { partitions, ..self.status_of(&led) }))
             }
             NodeRequest::Save { round, ends } => {
                 self.uploader.start_catalog(round, Wish::Cut(ends));
@@ -331,17 +336,12 @@ impl<S: Site> Node<S> {
     }
 
     /// As of the last scan.
-    pub fn status(&self, topic: Option<&str>) -> NodeStatus {
-        let (site, led) = (&self.shared.site, self.led.borrow());
-        let topic = topic.and_then(|name| site.image().topic(name).map(|topic| topic.id.into_bytes()));
-        let partitions = led.iter().filter(|it| Some(it.topic_id) == topic).map(|it| PartitionStatus {
-            partition: it.partition.0,
-            local_start: it.local_start.0,
-            remote_end: it.remote_end.0,
-            local_bytes: it.local_bytes,
-            remote_bytes: it.remote_bytes,
-            waiting_bytes: it.waiting_bytes,
-        });
+    pub fn status(&self) -> NodeStatus {
+        self.status_of(&self.led.borrow())
+    }
+
+    fn status_of(&self, led: &[Standing]) -> NodeStatus {
+        let site = &self.shared.site;
         let seeded = |is_waiting| led.iter().filter(|it| it.seed.is_some_and(|(_, waits)| waits == is_waiting)).count();
         let has_cuts = site.settings().remote.cut_interval.is_some();
         let uploaded = led.iter().filter(|it| it.is_saved() && has_cuts || it.policy.is_tiered);
@@ -358,7 +358,7 @@ impl<S: Site> Node<S> {
             wants_cuts: has_cuts,
             cut_age_ms: self.shared.cut_ms.get().or(noted_ms).map(|at| site.date_ms().abs_diff(at)),
             problems: self.shared.problems.borrow().iter().map(|(subject, why)| format!("{subject}: {why}")).collect(),
-            partitions: partitions.collect(),
+            partitions: Vec::new(),
         }
     }
 
@@ -378,8 +378,19 @@ impl<S: Site> Node<S> {
             folder: image.remote.owner.map(folder_name),
             cut_interval_ms: settings.remote.cut_interval.map(|interval| interval.as_millis() as u64),
             cut_age_ms: nodes.iter().filter_map(|node| node.cut_age_ms).min(),
-            paused: image.paused_topics(),
+            paused: image.paused_topics(topic),
             nodes,
         }
+    }
+}
+
+const fn partition_status(standing: &Standing) -> PartitionStatus {
+    PartitionStatus {
+        partition: standing.partition.0,
+        local_start: standing.local_start.0,
+        remote_end: standing.remote_end.0,
+        local_bytes: standing.local_bytes,
+        remote_bytes: standing.remote_bytes,
+        waiting_bytes: standing.waiting_bytes,
     }
 }

@@ -21,8 +21,8 @@ pub trait Site: Clone + Deref<Target: Cluster> + 'static {
 
     fn store(&self) -> &Self::Store;
     fn keys(&self) -> Arc<Keys>;
-    /// The partitions that this node leads, among those that [`may_be_uploaded`].
-    async fn scan(&self) -> Result<Vec<Standing>>;
+    /// The partitions that this node leads, among those that [`may_be_uploaded`]: of one topic, or of all.
+    async fn scan(&self, topic: Option<&str>) -> Result<Vec<Standing>>;
     async fn inventory(&self) -> Result<Inventory>;
     /// Fails with [`crate::Error::Moved`] unless this node leads the partition in this term.
     async fn ask_leader(&self, group: GroupId, term: Term, order: Order) -> Result<Done>;

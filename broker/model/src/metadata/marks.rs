@@ -73,8 +73,9 @@ impl Topic {
 
 impl ClusterImage {
     /// The names of the topics whose retention is paused.
-    pub fn paused_topics(&self) -> Vec<String> {
-        let paused = self.topics.values().filter(|topic| topic.is_retention_paused());
+    pub fn paused_topics(&self, only: Option<&str>) -> Vec<String> {
+        let all = only.is_none().then(|| self.topics.values()).into_iter().flatten();
+        let paused = all.chain(only.and_then(|name| self.topics.get(name))).filter(|topic| topic.is_retention_paused());
         paused.map(|topic| topic.name.to_string()).collect()
     }
 

@@ -30,9 +30,15 @@ fn standing(host: &impl ReplicaHost, image: &ClusterImage, partition: &Partition
     partition.standing(&image.remote.lost, host.timestamp()).filter(|_| !host.is_stopping())
 }
 
-pub fn scan(host: &impl ReplicaHost) -> Vec<Standing> {
+/// Of one topic, or of all.
+pub fn scan(host: &impl ReplicaHost, topic: Option<&str>) -> Vec<Standing> {
     let image = host.metadata();
-    replicas(host, &image).iter().filter_map(|partition| standing(host, &image, &partition.borrow())).collect()
+    let of_topic = |name| {
+        let partitions = image.topic(name).filter(|topic| may_be_uploaded(topic)).map(|topic| &topic.partitions);
+        partitions.into_iter().flatten().filter_map(|info| host.replicas().get(info.group)).collect()
+    };
+    let wanted: Vec<PartitionRef> = topic.map_or_else(|| replicas(host, &image), of_topic);
+    wanted.iter().filter_map(|partition| standing(host, &image, &partition.borrow())).collect()
 }
 
 pub fn inventory(host: &impl ReplicaHost) -> Inventory {

@@ -43,9 +43,9 @@ async fn run_jobs(core: Core, mut jobs: UnboundedReceiver<Job>) {
             Job::Upload { group, term, order, reply } => core.tell(core.owner(group), move |core| {
                 spawn(async move { drop(reply.send(remote::execute(&core, group, term, order).await)) }).detach();
             }),
-            Job::Scan { reply } => {
+            Job::Scan { topic, reply } => {
                 let core = core.clone();
-                spawn(async move { drop(reply.send(scan(&core).await)) }).detach();
+                spawn(async move { drop(reply.send(scan(&core, topic).await)) }).detach();
             }
             Job::Inventory { reply } => {
                 let core = core.clone();
@@ -127,8 +127,8 @@ impl CutHost for Core {
     }
 }
 
-async fn scan(core: &Core) -> Result<Vec<Standing>, Error> {
-    Ok(on_all(core, remote::scan).await?.concat())
+async fn scan(core: &Core, topic: Option<String>) -> Result<Vec<Standing>, Error> {
+    Ok(on_all(core, move |core| remote::scan(core, topic.as_deref())).await?.concat())
 }
 
 async fn inventory(core: &Core) -> Result<Inventory, Error> {
@@ -139,7 +139,13 @@ async fn inventory(core: &Core) -> Result<Inventory, Error> {
     Ok(all)
 }
 
-async fn on_all<T: Send + 'static>(core: &Core, look: fn(&Core) -> T) -> Result<Vec<T>, Error> {
-    let asked = core.cores().map(|owner| core.on(owner, move |core| ready(look(&core))));
+async fn on_all<T: Send + 'static>(
+    core: &Core,
+    look: impl Fn(&Core) -> T + Clone + Send + 'static,
+) -> Result<Vec<T>, Error> {
+    let asked = core.cores().map(|owner| {
+        let look = look.clone();
+        core.on(owner, move |core| ready(look(&core)))
+    });
     join_all(asked).await.into_iter().collect::<Result<_, _>>().map_err(|error| Error::Unavailable(error.to_string()))
 }

@@ -178,7 +178,7 @@ async fn run(site: Local, mut messages: mpsc::UnboundedReceiver<Message>, figure
         loop {
             node.tell("keys and credentials", site.renew().err());
             let ((upload_memory_bytes, read_memory_bytes), counters) = (node.used_bytes(), node.counters());
-            let (status, unsaved_for) = (node.status(None), node.unsaved_for());
+            let (status, unsaved_for) = (node.status(), node.unsaved_for());
             *figures.lock().unwrap_or_else(PoisonError::into_inner) = StoreFigures {
                 status,
                 unsaved_for,

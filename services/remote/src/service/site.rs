@@ -80,8 +80,9 @@ impl Site for Local {
         Arc::clone(&self.0.keys.borrow())
     }
 
-    async fn scan(&self) -> Result<Vec<Standing>> {
-        Ok(self.0.broker.ask_cores(|reply| Job::Scan { reply }).await??)
+    async fn scan(&self, topic: Option<&str>) -> Result<Vec<Standing>> {
+        let topic = topic.map(str::to_owned);
+        Ok(self.0.broker.ask_cores(|reply| Job::Scan { topic, reply }).await??)
     }
 
     async fn inventory(&self) -> Result<Inventory> {

@@ -101,7 +101,7 @@ impl<S: Site> Uploader<S> {
     /// Uploads the partitions up to their ends. Only trouble that concerns them all is an error.
     pub(super) async fn save(&self, ends: &Ends, owner: u64) -> Result<Failures> {
         self.shared.bucket.check_mark(owner).await.inspect_err(|_| self.checked.set(None))?;
-        let led = self.shared.site.scan().await?;
+        let led = self.shared.site.scan(None).await?;
         let covering = led.into_iter().filter_map(|leader| {
             let end = KafkaOffset(ends.of(&leader)?.offset);
             Some(async move { (leader.group, self.cover(leader, end, owner).await) })

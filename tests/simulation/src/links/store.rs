@@ -94,7 +94,7 @@ impl SimStore {
         let nodes = self.nodes.borrow();
         nodes
             .iter()
-            .map(|(key, node)| format!("\n store at {key:?}: {:?}", node.upgrade().map(|it| it.status(None))))
+            .map(|(key, node)| format!("\n store at {key:?}: {:?}", node.upgrade().map(|it| it.status())))
             .collect()
     }
 }
@@ -187,8 +187,8 @@ impl Site for StoreSite {
         Arc::default()
     }
 
-    async fn scan(&self) -> Result<Vec<Standing>> {
-        Ok(self.cores.iter().flat_map(remote::scan).collect())
+    async fn scan(&self, topic: Option<&str>) -> Result<Vec<Standing>> {
+        Ok(self.cores.iter().flat_map(|core| remote::scan(core, topic)).collect())
     }
 
     async fn inventory(&self) -> Result<Inventory> {

@@ -50,10 +50,10 @@ async fn ask_store(context: &Context, request: StoreRequest) -> Result<StoreRepl
         return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "only the cluster's nodes send this request"));
     }
     let Some(store) = core.shared.services.hooks.store.get() else {
-        if matches!(request, StoreRequest::Status { .. }) {
+        if let StoreRequest::Status { topic } = &request {
             // A mirror has the pause of its restored source.
             return Ok(StoreReply::Status(StoreStatus {
-                paused: core.image().paused_topics(),
+                paused: core.image().paused_topics(topic.as_deref()),
                 ..StoreStatus::default()
             }));
         }
