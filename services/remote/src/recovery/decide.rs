@@ -61,7 +61,7 @@ pub(super) fn latest(copies: &[LogState]) -> Option<LogState> {
 
 /// The part of a copy that no failback has removed. `None` if that is of no use.
 pub(super) fn without_removed(copy: LogState, forks: Option<&Forks>, vintage: Vintage) -> Option<LogState> {
-    match forks.and_then(|forks| forks.missed_failback(vintage, copy.end)) {
+    match forks.and_then(|forks| forks.failbacks_since(vintage)) {
         Some(missed) => ending_at(copy, missed),
         None => Some(copy),
     }
@@ -69,7 +69,8 @@ pub(super) fn without_removed(copy: LogState, forks: Option<&Forks>, vintage: Vi
 
 /// As a replica's rewind does.
 fn ending_at(mut copy: LogState, Missed { offset, stable }: Missed) -> Option<LogState> {
-    let stable = stable.filter(|_| copy.start < offset)?;
+    let stable = stable.filter(|_| copy.start < offset || copy.end <= offset)?;
+    let offset = offset.min(copy.end);
     copy.list.truncate(offset);
     copy.list.cap_stable_offsets(stable);
     copy.open.retain(|(_, first)| *first < offset);
@@ -167,6 +168,7 @@ pub(super) mod tests {
         let missed =
             |offset, stable: Option<i64>| Missed { offset: KafkaOffset(offset), stable: stable.map(KafkaOffset) };
         assert_eq!(ending_at(rehearsed.clone(), missed(7, None)), None);
+        assert_eq!(ending_at(rehearsed.clone(), missed(19, None)), None, "its log start may be undone");
         assert_eq!(ending_at(rehearsed.clone(), missed(2, Some(2))), None);
 
         let shared = Vec::from_iter(ending_at(rehearsed, missed(7, Some(5))));

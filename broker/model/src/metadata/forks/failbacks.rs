@@ -32,12 +32,12 @@ pub enum Vintage {
     LastBatch(LeaderEpoch),
 }
 
-/// The point from which a copy has removed records.
+/// The point from which an older copy can have removed records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Missed {
     pub offset: KafkaOffset,
-    /// No transaction that is open at `offset` began before this one. `None` if the copy's earlier records are of no
-    /// use either, because compaction may have dropped some in favour of removed ones.
+    /// No transaction that is open at `offset` began before this one. `None` if the partition was copied again, because
+    /// a deletion or a compaction had to be undone. The older copy may have that too.
     pub stable: Option<KafkaOffset>,
 }
 
@@ -57,11 +57,11 @@ impl Removal {
 }
 
 impl Forks {
-    /// `None` unless the copy, which ends at `end`, has records that a failback has removed.
-    pub fn missed_failback(&self, vintage: Vintage, end: KafkaOffset) -> Option<Missed> {
-        let missed = self.iter().filter(|fork| fork.offset < end).filter_map(|fork| {
+    /// All failbacks since a copy was written, as one. `None` without any.
+    pub fn failbacks_since(&self, vintage: Vintage) -> Option<Missed> {
+        let later = self.iter().filter_map(|fork| {
             let removal = fork.removal?;
-            let is_older = match vintage {
+            let is_later = match vintage {
                 Vintage::Term(term) => term < Term::from(fork.epoch),
                 Vintage::Round(round) => round <= removal.round,
                 Vintage::LastBatch(epoch) => {
@@ -69,9 +69,9 @@ impl Forks {
                     is_removed || self.is_undone_by(fork, epoch)
                 }
             };
-            is_older.then_some(Missed { offset: fork.offset, stable: removal.stable.map(KafkaOffset) })
+            is_later.then_some(Missed { offset: fork.offset, stable: removal.stable.map(KafkaOffset) })
         });
-        missed.min_by_key(|missed| missed.offset)
+        later.reduce(|one, other| Missed { offset: one.offset.min(other.offset), stable: one.stable.min(other.stable) })
     }
 
     /// Whether the epoch is of a failover that the failback has undone. Its records may have been deleted before that.

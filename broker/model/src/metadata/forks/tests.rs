@@ -245,9 +245,8 @@ fn only_a_copy_from_before_a_failback_has_missed_it() {
         (&repair, batch(1), batch(10_002)),
     ] {
         let from_3 = Missed { offset: KafkaOffset(3), stable: Some(KafkaOffset(3)) };
-        assert_eq!(forks.missed_failback(missed, KafkaOffset(6)), Some(from_3), "{missed:?}");
-        assert_eq!(forks.missed_failback(missed, KafkaOffset(3)), None, "{missed:?}");
-        assert_eq!(forks.missed_failback(current, KafkaOffset(6)), None, "{current:?}");
+        assert_eq!(forks.failbacks_since(missed), Some(from_3), "{missed:?}");
+        assert_eq!(forks.failbacks_since(current), None, "{current:?}");
     }
 }
 
@@ -256,7 +255,14 @@ fn a_failback_is_remembered_beyond_the_limit_of_forks() {
     let mut history = vec![(ForkCause::Failback, 3, 0, 500_000)];
     for later in 1..20 {
         history.push((ForkCause::Failover, 8, 0, 500_000 + 10_000 * later));
-        let missed = |round| forks(&history).missed_failback(Vintage::Round(round), KafkaOffset(6)).map(|it| it.offset);
+        let missed = |round| forks(&history).failbacks_since(Vintage::Round(round)).map(|it| it.offset);
         assert_eq!([missed(70), missed(71)], [Some(KafkaOffset(3)), None], "{later}");
     }
+}
+
+#[test]
+fn a_new_copy_voids_all_older_ones() {
+    let mut drills = forks(&[(ForkCause::Failback, 3, 0, 500_000), (ForkCause::Failback, 6, 0, 510_000)]);
+    drills.0.last_mut().unwrap().removal.as_mut().unwrap().stable = None;
+    assert_eq!(drills.failbacks_since(Vintage::Round(70)), Some(Missed { offset: KafkaOffset(3), stable: None }));
 }

@@ -48,7 +48,7 @@ impl LogEnd {
     fn missed_failback(self, forks: &Forks) -> Option<KafkaOffset> {
         let term = Term(self.term);
         let vintage = if self.is_segments { Vintage::LastBatch(term.leader_epoch()) } else { Vintage::Term(term) };
-        forks.missed_failback(vintage, KafkaOffset(self.offset)).map(|missed| missed.offset)
+        forks.failbacks_since(vintage).map(|missed| missed.offset).filter(|offset| offset.0 < self.offset)
     }
 }
 
