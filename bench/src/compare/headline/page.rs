@@ -99,9 +99,11 @@ fn conditions(lines: &[Line]) -> String {
         match line {
             Line::About { text } => _ = writeln!(out, "{text}"),
             Line::Row(row) if row.phase == "warm-up" => {
-                let sum = |metric| values(lines, &row.phase, &row.system, metric).iter().sum::<f64>();
-                let state = if sum("settled") > 0.0 { "had settled" } else { "**had not settled**" };
-                let _ = writeln!(out, "- {} {state} after a warm-up of {:.0} s", row.system, sum("seconds"));
+                let own =
+                    |metric| values(std::slice::from_ref(line), &row.phase, &row.system, metric).iter().sum::<f64>();
+                let state = if own("settled") > 0.0 { "had settled" } else { "**had not settled**" };
+                let _ =
+                    writeln!(out, "- {} {state} after a warm-up of {:.0} s ({})", row.system, own("seconds"), row.case);
             }
             Line::Row(_) | Line::Missing { .. } => {}
         }

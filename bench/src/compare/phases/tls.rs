@@ -1,5 +1,6 @@
 //! The CPU cost of TLS. One broker serves the same loads on a plain listener and on a TLS listener.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -19,16 +20,25 @@ const CLIENT_CONFIG: &str = "tls-client.properties";
 const OPENSSL: &str = "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=thalweg-bench \
                        -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE";
 
-/// Creates a self-signed certificate, and client properties that trust it.
+/// All systems share one certificate, because they may run at the same time.
 pub(in crate::compare) fn setup(bench: &Bench) -> Result<Setup> {
-    let [key, certificate, key_store] = ["tls.key", "tls.crt", "tls.pem"].map(|name| bench.work.join(name));
+    let key_store = bench.work.join("tls.pem");
+    if !bench.work.join(CLIENT_CONFIG).exists() {
+        create_certificate(bench, &key_store)?;
+    }
+    Ok(Setup { key_store: Some(key_store), ..Setup::single("one broker, for TLS") })
+}
+
+/// Creates a self-signed certificate, and client properties that trust it.
+fn create_certificate(bench: &Bench, key_store: &Path) -> Result<()> {
+    let [key, certificate] = ["tls.key", "tls.crt"].map(|name| bench.work.join(name));
     let mut openssl = Command::new("openssl");
     openssl.args(OPENSSL.split_whitespace()).arg("-keyout").arg(&key).arg("-out").arg(&certificate);
     output(&mut openssl, "openssl", &bench.work, Duration::from_secs(60), &bench.interrupt)?;
-    std::fs::write(&key_store, [std::fs::read(&key)?, std::fs::read(&certificate)?].concat())?;
+    std::fs::write(key_store, [std::fs::read(&key)?, std::fs::read(&certificate)?].concat())?;
     let properties = format!("security.protocol=SSL\nssl.ca.location={}\n", certificate.display());
     std::fs::write(bench.work.join(CLIENT_CONFIG), properties)?;
-    Ok(Setup { key_store: Some(key_store), ..Setup::single("one broker, for TLS") })
+    Ok(())
 }
 
 /// Makes the session's loads use TLS, and returns the address for them.
