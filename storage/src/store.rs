@@ -31,7 +31,6 @@ mod deleter;
 mod direct;
 mod eviction;
 mod flusher;
-mod joint_sync;
 pub mod losses;
 mod migrate;
 mod move_log;

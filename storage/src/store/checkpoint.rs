@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 use thalweg_raft_types::Limit;
 
+use self::joint_sync::JointSync;
 use super::checkpoint_file::CheckpointWriter;
-use super::joint_sync::JointSync;
 use super::{Inner, Store};
 use crate::Stride;
 use crate::annex::Annex;
@@ -19,6 +19,8 @@ use crate::error::StorageError;
 use crate::io::yield_now;
 use crate::log::producers::save_producers;
 use crate::log::{FlushMode, LogRef, Swaps, WITH_CHECKSUMS, contain, flush, settle_swaps, write_committed_so_far};
+
+mod joint_sync;
 
 /// Logs that are flushed or synced at the same time.
 const IN_FLIGHT_MAX: usize = 4;

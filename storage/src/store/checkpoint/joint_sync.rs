@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use thalweg_raft_types::Limit;
 
-use super::Inner;
 use crate::error::StorageError;
 use crate::log::{LogRef, contain, sync_files};
+use crate::store::Inner;
 
 /// A sync of the file system also waits for the files of other programs, so it must replace many syncs.
 const SEPARATE_SYNCS_MAX: usize = 64;
