@@ -38,7 +38,7 @@ pub(crate) fn imports(
         };
         if seen.insert(name) {
             let definition = &found.definition;
-            bytes += definition.text.len();
+            bytes += name.len() + definition.text.len();
             if seen.len() > IMPORTS_MAX || bytes > IMPORTS_BYTES_MAX {
                 let mib = IMPORTS_BYTES_MAX >> 20;
                 return Err(Error::invalid_schema(format_args!(

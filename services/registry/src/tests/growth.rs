@@ -109,6 +109,19 @@ fn a_delete_stops_at_the_limit_of_its_records() {
 }
 
 #[test]
+fn the_names_of_indirect_references_count_towards_their_limit() {
+    let mut registry = Registry::default();
+    registry.register("s0", json!({ "schema": "\"int\"" }));
+    let referrer = |number: usize| {
+        let name = format!("{number}{}", "n".repeat(3 << 20));
+        let reference = json!({ "name": name, "subject": format!("s{}", number - 1), "version": 1 });
+        json!({ "schema": "\"long\"", "references": [reference] })
+    };
+    (1..=5).for_each(|number| drop(registry.register(&format!("s{number}"), referrer(number))));
+    registry.refuses(42201, "POST /subjects/s6/versions", referrer(6));
+}
+
+#[test]
 fn each_reference_counts_with_the_name_of_its_context() {
     let referrer_bytes = |context: &str| {
         let mut registry = Registry::default();
