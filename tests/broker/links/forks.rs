@@ -239,7 +239,7 @@ fn no_recovery_brings_a_rehearsals_records_back() {
     leave_only_node_5(&mut cluster);
     eventually(|| match west.try_run("cluster recover orders:0 --keep 5 --execute") {
         Ok(done) => panic!("{done}"),
-        Err(refusal) if refusal.contains("given-up records from offset 5 on") => Ok(()),
+        Err(refusal) if refusal.contains("replaced its records from offset 5 on") => Ok(()),
         Err(other) => Err(other),
     });
 }

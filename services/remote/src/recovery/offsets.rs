@@ -16,6 +16,9 @@ use crate::node::Shared;
 use crate::point::Point;
 use crate::{Error, Result, Site};
 
+/// A fork this long before a cut counts as later, because clocks differ. Its groups then repeat records, and skip none.
+const FORK_MARGIN_MS: i64 = 60_000;
+
 /// The offsets in the newest cut that has read this coordinator's partition. `None` if it had none.
 pub(crate) async fn preview_offsets<S: Site>(
     shared: &Shared<S>,
@@ -50,11 +53,15 @@ pub(crate) async fn preview_offsets<S: Site>(
     Ok(found.filter(|stored| !stored.offsets.is_empty()))
 }
 
-/// The cut's offsets that this log holds, in the topics that still exist.
+/// The cut's offsets that this log holds, in the topics that still exist. None lies beyond a later fork.
 fn offsets_in(cut: &Point, image: &ClusterImage, log: GroupId) -> Vec<UnsetOffset> {
     let is_log = |info: Option<&PartitionInfo>| info.is_some_and(|info| info.group == log);
     let mut offsets = Vec::new();
     let mut add = |group: &str, topic: &str, partition: i32, offset: i64| {
+        let info = image.topic(topic).and_then(|topic| topic.partition(PartitionIndex(partition)));
+        let forks = info.into_iter().flat_map(|info| info.forks.iter());
+        let later = forks.filter(|fork| fork.date.0 > cut.taken_ms.saturating_sub(FORK_MARGIN_MS));
+        let offset = later.map(|fork| fork.offset.0).fold(offset, i64::min);
         offsets.push(UnsetOffset { group: group.to_owned(), topic: topic.to_owned(), partition, offset });
     };
 

@@ -48,7 +48,10 @@ impl LogEnd {
     fn missed_failback(self, forks: &Forks) -> Option<KafkaOffset> {
         let term = Term(self.term);
         let vintage = if self.is_segments { Vintage::LastBatch(term.leader_epoch()) } else { Vintage::Term(term) };
-        forks.failbacks_since(vintage).map(|missed| missed.offset).filter(|offset| offset.0 < self.offset)
+        let missed = forks.failbacks_since(vintage)?;
+        // A new copy has undone a deletion or a compaction, which this log may still have.
+        let offset = if missed.stable.is_some() { missed.offset } else { KafkaOffset::ZERO };
+        (offset.0 < self.offset).then_some(offset)
     }
 }
 
@@ -64,8 +67,8 @@ pub enum Refusal {
     #[error("node {0} does not respond, or is still copying this replica back: wait, or choose a node that is up")]
     Unreachable(i32),
     #[error(
-        "the replica on node {0} has missed a failback or `link follow`, and has given-up records from offset {1} on: \
-         keep another node, or save the earlier records with `thalweg log dump` and delete the topic"
+        "the replica on node {0} has missed a failback or `link follow`, which has replaced its records from offset {1} on: \
+         keep another node, or save its records with `thalweg log dump` and delete the topic"
     )]
     MissedFailback(i32, KafkaOffset),
     #[error("no replica of the partition is reachable")]
