@@ -74,6 +74,11 @@ impl Call<'_> {
         }
         let format = sent.schema_type.as_deref().map_or(Ok(Format::Avro), str::parse)?;
         let mut references = self.pinned(subject, &sent.references)?;
+        // The first reference of a name counts, so the schema is checked with the order that is stored.
+        if normalize {
+            references.sort();
+            references.dedup();
+        }
         // A new schema may not refer to a soft-deleted one.
         let deleted = if rigor == Rigor::New { Deleted::Hidden } else { Deleted::Included };
         let imports = sources::imports(&self.state, subject, &references, deleted)?;
@@ -92,10 +97,6 @@ impl Call<'_> {
 
         let job = Print { source, rigor, normalizes: normalize };
         let schema = Source { text: self.setting.decoders.run(&job, &[], &[])??.into(), ..job.source };
-        if normalize {
-            references.sort();
-            references.dedup();
-        }
         Ok(Candidate { schema, references })
     }
 

@@ -122,6 +122,19 @@ fn the_names_of_indirect_references_count_towards_their_limit() {
 }
 
 #[test]
+fn a_normalized_schema_is_checked_with_its_stored_order_of_references() {
+    let mut registry = Registry::default();
+    for (subject, name) in [("a", "P"), ("b", "Q")] {
+        registry
+            .register(subject, json!({ "schema": json!({ "type": "fixed", "name": name, "size": 1 }).to_string() }));
+    }
+    let references = ["b", "a"].map(|subject| json!({ "name": "same", "subject": subject, "version": 1 }));
+    let sent = json!({ "schema": r#"["null", "Q"]"#, "references": references });
+    registry.refuses(42201, "POST /subjects/s/versions?normalize=true", sent.clone());
+    registry.register("s", sent);
+}
+
+#[test]
 fn each_reference_counts_with_the_name_of_its_context() {
     let referrer_bytes = |context: &str| {
         let mut registry = Registry::default();

@@ -5,26 +5,37 @@ use thalweg_schema::wire::{Framed, Side};
 
 use super::Fault;
 use crate::jobs::{CheckPayloads, Payload};
-use crate::limits::JOB_BYTES_MAX;
+use crate::limits::{IMPORTS_BYTES_MAX, JOB_BYTES_MAX, SCHEMA_BYTES_MAX};
 
 const SCHEMAS_MAX: usize = 64;
+/// With their references. One schema alone never exceeds it.
+const SCHEMAS_BYTES_MAX: usize = SCHEMA_BYTES_MAX + IMPORTS_BYTES_MAX;
 
 pub(super) struct Payloads<'a> {
     decoders: &'a Pool,
     job: CheckPayloads,
     bytes: Vec<u8>,
     schemas: Vec<Source>,
+    schemas_bytes: usize,
     /// The record's index and the side, for each payload.
     places: Vec<(i32, Side)>,
 }
 
 impl<'a> Payloads<'a> {
     pub(super) fn new(decoders: &'a Pool) -> Self {
-        Self { decoders, job: CheckPayloads::default(), bytes: Vec::new(), schemas: Vec::new(), places: Vec::new() }
+        Self {
+            decoders,
+            job: CheckPayloads::default(),
+            bytes: Vec::new(),
+            schemas: Vec::new(),
+            schemas_bytes: 0,
+            places: Vec::new(),
+        }
     }
 
     pub(super) fn add(&mut self, record: i32, side: Side, framed: &Framed<'_>, schema: &Source) {
         if self.schemas.iter().all(|known| known.serial != schema.serial) {
+            self.schemas_bytes += schema.size_bytes();
             self.schemas.push(schema.clone());
         }
         let start = self.bytes.len();
@@ -34,12 +45,14 @@ impl<'a> Payloads<'a> {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.bytes.len() + size_of_val(self.job.0.as_slice()) >= JOB_BYTES_MAX || self.schemas.len() >= SCHEMAS_MAX
+        self.bytes.len() + size_of_val(self.job.0.as_slice()) >= JOB_BYTES_MAX
+            || self.schemas.len() >= SCHEMAS_MAX
+            || self.schemas_bytes > SCHEMAS_BYTES_MAX
     }
 
     /// Blocks. Afterwards it has no payloads.
     pub(super) fn check(&mut self) -> Result<Vec<Fault>, Failure> {
-        let Self { decoders, job, bytes, schemas, places } = std::mem::replace(self, Self::new(self.decoders));
+        let Self { decoders, job, bytes, schemas, places, .. } = std::mem::replace(self, Self::new(self.decoders));
         if places.is_empty() {
             return Ok(Vec::new());
         }
