@@ -179,7 +179,7 @@ fn an_offered_entry_that_starts_after_offset_0_replaces_an_empty_replica() {
     let older = plant("1", -1);
     let later = plant("2", 50);
     let node = left.to_string();
-    assert!(run(&["quarantine", "offer", &older, "--node", &node]).failed().contains("would keep this node's replica"));
+    assert!(run(&["quarantine", "offer", &older, "--node", &node]).failed().contains("a later epoch or end"));
     let offered = run(&["quarantine", "offer", &later, "--node", &node, "--json"]).json();
     assert_eq!(offered["offered"], json!(quarantine.join("offered/pair-0")));
 
