@@ -36,15 +36,16 @@ pub(crate) fn imports(
             let why = format_args!("no schema reference found for subject \"{subject}\" and version {version}");
             return Err(Error::invalid_schema(why));
         };
-        if seen.insert(name) {
-            let definition = &found.definition;
-            bytes += name.len() + definition.text.len();
-            if seen.len() > IMPORTS_MAX || bytes > IMPORTS_BYTES_MAX {
-                let mib = IMPORTS_BYTES_MAX >> 20;
-                return Err(Error::invalid_schema(format_args!(
-                    "its references exceed {IMPORTS_MAX} schemas or {mib} MiB"
-                )));
-            }
+        let (definition, is_new) = (&found.definition, seen.insert(name));
+        // Each use of a name takes time, so each counts.
+        bytes += name.len() + if is_new { definition.text.len() } else { 0 };
+        if seen.len() > IMPORTS_MAX || bytes > IMPORTS_BYTES_MAX {
+            let mib = IMPORTS_BYTES_MAX >> 20;
+            return Err(Error::invalid_schema(format_args!(
+                "its references exceed {IMPORTS_MAX} schemas or {mib} MiB"
+            )));
+        }
+        if is_new {
             stack.push((subject, definition.references.iter(), Some((name.clone(), Arc::clone(&definition.text)))));
         }
     }
