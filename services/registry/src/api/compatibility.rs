@@ -103,16 +103,16 @@ impl Call<'_> {
 
         let mut versions = versions.peekable();
         while let Some(old) = versions.next() {
-            compared_bytes += old.definition.text.len() + schema.text.len();
+            let unreadable =
+                |error| Error::invalid_schema(format_args!("version {} cannot be compared: {error}", old.number));
+            let source = sources::stored(&self.state, subject, &old.definition).map_err(unreadable)?;
+            compared_bytes += source.size_bytes() + schema.text.len();
             if compared_bytes > COMPARED_BYTES_MAX {
                 refuse!(
                     NotPermitted,
                     "Subject {subject} is too large for {level}: delete versions, or choose another level."
                 );
             }
-            let unreadable =
-                |error| Error::invalid_schema(format_args!("version {} cannot be compared: {error}", old.number));
-            let source = sources::stored(&self.state, subject, &old.definition).map_err(unreadable)?;
             job_bytes += source.size_bytes();
             job.earlier.push((old.number, source.serial));
             of_job.push(source);

@@ -7,8 +7,13 @@ use thalweg_schema::wire::{Framed, MessagePath, SchemaKey, Side};
 use thalweg_schema::{Format, RecordNames};
 
 use crate::jobs::NameRecords;
+use crate::limits::{COMPARED_BYTES_MAX, IMPORTS_BYTES_MAX};
 use crate::model::{Definition, State, Subject};
 use crate::sources;
+
+/// The admitted schemas that a batch keeps, for records that return to them.
+const EARLIER_MAX: usize = 64;
+const KEPT_NAMES_BYTES_MAX: usize = 2 * IMPORTS_BYTES_MAX;
 
 #[derive(thiserror::Error, Debug)]
 pub(super) enum Objection {
@@ -41,6 +46,9 @@ struct SideCheck<'a> {
     rule: SchemaRule,
     /// Usually all records of a batch have one schema.
     last: Option<Admitted<'a>>,
+    earlier: Vec<Admitted<'a>>,
+    /// The names of references that were copied for this batch.
+    names_bytes: usize,
     /// The magic byte and an admitted id, if nothing after them needs a check.
     settled: Option<[u8; 5]>,
 }
@@ -56,7 +64,7 @@ struct Admitted<'a> {
 impl<'a> Check<'a> {
     /// A reactor has no decoders.
     pub(super) fn new(state: &'a State, decoders: Option<&'a Pool>, topic: &'a str, rules: SchemaRules) -> Self {
-        let of = |side, rule| SideCheck { side, rule, last: None, settled: None };
+        let of = |side, rule| SideCheck { side, rule, last: None, earlier: Vec::new(), names_bytes: 0, settled: None };
         Self {
             finder: Finder { state, decoders, topic },
             key: rules.key.map(|rule| of(Side::Key, rule)),
@@ -99,9 +107,16 @@ impl<'a> SideCheck<'a> {
         let Some(framed) = Framed::of(bytes, header) else {
             return Err(invalid("it names no schema; write it with a serializer for the registry"));
         };
-        let is_same_message = |path| framed.message().is_ok_and(|(own, _)| own == path);
-        if !self.last.as_ref().is_some_and(|last| last.key == framed.key && last.message.is_none_or(is_same_message)) {
-            let admitted = self.last.insert(finder.admit(&framed, self.side, self.rule)?);
+        if !self.last.as_ref().is_some_and(|last| last.covers(&framed)) {
+            let known = self.earlier.iter().position(|earlier| earlier.covers(&framed));
+            let next = match known {
+                Some(at) => self.earlier.swap_remove(at),
+                None => self.admit(finder, &framed)?,
+            };
+            if self.earlier.len() < EARLIER_MAX && (known.is_some() || self.names_bytes <= KEPT_NAMES_BYTES_MAX) {
+                self.earlier.extend(self.last.take());
+            }
+            let admitted = self.last.insert(next);
             let is_id_enough = admitted.message.is_none() && admitted.schema.is_none();
             if is_id_enough && header.is_none() && matches!(framed.key, SchemaKey::Id(_)) {
                 self.settled = bytes.first_chunk().copied();
@@ -111,6 +126,24 @@ impl<'a> SideCheck<'a> {
             collect(self.side, &framed, schema);
         }
         Ok(())
+    }
+
+    fn admit(&mut self, finder: &Finder<'_>, framed: &Framed<'a>) -> Result<Admitted<'a>, Objection> {
+        let admitted = finder.admit(framed, self.side, self.rule)?;
+        let imports = admitted.schema.iter().flat_map(|schema| &schema.imports);
+        self.names_bytes += imports.map(|import| size_of_val(import) + import.0.len()).sum::<usize>();
+        if self.names_bytes > COMPARED_BYTES_MAX {
+            return Err(invalid(
+                "the batch changes too often between schemas with large references; send smaller batches",
+            ));
+        }
+        Ok(admitted)
+    }
+}
+
+impl Admitted<'_> {
+    fn covers(&self, framed: &Framed<'_>) -> bool {
+        self.key == framed.key && self.message.is_none_or(|path| framed.message().is_ok_and(|(own, _)| own == path))
     }
 }
 
