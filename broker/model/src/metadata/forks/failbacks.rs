@@ -9,7 +9,7 @@ use thalweg_raft_types::Term;
 use super::{ELECTIONS_MAX, Fork, ForkCause, Forks};
 use crate::metadata::MirrorPartition;
 
-/// What a failback's fork knows about the records from its offset on.
+/// A failback's removal of the records from its fork's offset on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Removal {
