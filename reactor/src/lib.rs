@@ -25,6 +25,7 @@ mod executor;
 mod file;
 mod histogram;
 mod join;
+mod kernel;
 mod load;
 mod ops;
 mod outgoing;
@@ -50,6 +51,7 @@ pub use self::executor::{
 pub use self::file::{File, SECTOR_MAX_BYTES, sector_bytes, try_lease};
 pub use self::histogram::Histogram;
 pub use self::join::{join_all, join_at_most, join_bounded};
+pub use self::kernel::kernel_version;
 pub use self::load::{Load, count_allocation, load, stalls};
 pub use self::outgoing::Outgoing;
 pub use self::ring::{RING_LOCKED_BYTES, try_rings};

@@ -11,8 +11,7 @@ const SWAPPINESS_MAX: u32 = 10;
 
 pub(crate) fn version(host: &Host) -> Finding {
     let release = host.read("proc/sys/kernel/osrelease").unwrap_or_default();
-    let mut numbers = release.split(['.', '-']).map_while(|part| part.parse().ok());
-    match numbers.next().zip(numbers.next()) {
+    match thalweg_reactor::kernel_version(&release) {
         None => Finding::unknown("the kernel does not tell its version"),
         Some(version) if version < VERSION_MIN => {
             let cause = format!("this kernel is {release}, but io_uring needs 5.11 or newer");

@@ -19,7 +19,7 @@ impl FileSystem {
         let is_known = [libc::EXT4_SUPER_MAGIC, libc::XFS_SUPER_MAGIC].map(i128::from).contains(&kind);
 
         let release = fs::read_to_string("/proc/sys/kernel/osrelease")?;
-        let reports_errors = version_of(&release).is_some_and(|version| version >= KERNEL_MIN);
+        let reports_errors = thalweg_reactor::kernel_version(&release).is_some_and(|version| version >= KERNEL_MIN);
         Ok((is_known && reports_errors).then_some(Self(file)))
     }
 
@@ -66,9 +66,4 @@ fn unless_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         other => other.map(Some),
     }
-}
-
-fn version_of(release: &str) -> Option<(u32, u32)> {
-    let mut numbers = release.split(['.', '-']).map_while(|part| part.parse().ok());
-    numbers.next().zip(numbers.next())
 }
