@@ -68,11 +68,15 @@ impl Store {
         name: &OsStr,
         topic_id: [u8; 16],
     ) -> Result<Option<Span>, StorageError> {
-        let mut places: Vec<PathBuf> = self.offered_places(name).map(|entry| entry.dir).collect();
-        if self.log(group).is_none() {
-            places.extend(self.log_dirs().iter().map(|log_dir| log_dir.join(name)));
+        let offered = self.offered_places(name).map(|entry| entry.dir).collect();
+        let offer = self.best_of(offered, topic_id).await?.map(|(_, span)| span);
+        if self.log(group).is_some() {
+            return Ok(offer);
         }
-        Ok(self.best_of(places, topic_id).await?.map(|(_, span)| span))
+
+        let orphans = self.log_dirs().iter().map(|log_dir| log_dir.join(name)).collect();
+        let Some((_, orphan)) = self.best_of(orphans, topic_id).await? else { return Ok(offer) };
+        Ok(Some(offer.filter(|offer| offer.covers(orphan)).unwrap_or(orphan)))
     }
 
     /// Moves the orphans with the descriptor's name into the quarantine, and copies the [`Self::spare_segments`].
