@@ -1,6 +1,8 @@
 //! Cuts a partition back, for a failover, a failback or a new copy. The records that this costs go to a topic of their
 //! own first.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use thalweg_messages::link::{CutStep, End, Stage};
 use thalweg_model::metadata::{ClusterLevel, LinkChange};
@@ -42,14 +44,14 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     // it never has, so such a cluster goes by the leader's log.
     let has_safeguards = site.image().level >= ClusterLevel::SAFEGUARDS;
     if is_returning && has_safeguards {
-        note_given_up(site, replica, (end.offset.max(position.log_start), position.end.offset)).await?;
+        note_given_up(site, replica, end.offset.max(position.log_start)..position.end.offset).await?;
     }
     let mut replaced_end = 0;
     if is_returning && (has_safeguards || position.is_compacted || position.compacted_end > 0) {
         replaced_end = position.compacted_end.max(compacted_end(site, replica, position.end.offset).await?);
     }
-    let offsets = (end.stable.min(position.end.stable).max(position.log_start), position.end.offset);
-    let mut scan = scan(site, replica, offsets, Scan::new(KafkaOffset(end.offset), !is_returning)).await?;
+    let offsets = end.stable.min(position.end.stable).max(position.log_start)..position.end.offset;
+    let mut scan = scan(site, replica, &offsets, Scan::new(KafkaOffset(end.offset), !is_returning)).await?;
     let (offset, open) = match scan.cut.clone() {
         Some(cut) => cut,
         // Only deleted records follow the end.
@@ -58,7 +60,7 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
             // This may follow a rewind, which has set the same transactions aside.
             let copied = copied::read(site, &replica.topic, replica.index).await?;
             scan.end_at(KafkaOffset(position.end.offset));
-            return set_aside_lost(site, replica, offsets, &scan, &copied).await;
+            return set_aside_lost(site, replica, &offsets, &scan, &copied).await;
         }
         None => return Ok(()),
     };
@@ -69,7 +71,7 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     let empties = is_returning && (starts_over || is_replaced || position.log_start > offset.0);
     // An archive's lost records go aside with all its others.
     if !(empties && is_archive) {
-        set_aside_lost(site, replica, offsets, &scan, &Copied::new()).await?;
+        set_aside_lost(site, replica, &offsets, &scan, &Copied::new()).await?;
     }
     if empties {
         // The shared records may be incomplete, so all are copied again.
@@ -82,13 +84,13 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
 }
 
 /// Lets a later recovery recognise segments that still have these records.
-async fn note_given_up(site: &impl Site, replica: &Replica, (from, to): (i64, i64)) -> Result<()> {
+async fn note_given_up(site: &impl Site, replica: &Replica, removed: Range<i64>) -> Result<()> {
     let epoch_at = async |offset| -> Result<Option<i32>> {
-        let read = Reader::new((offset, to)).next(site, replica).await?.unwrap_or_default();
+        let read = Reader(offset..removed.end).next(site, replica).await?.unwrap_or_default();
         Ok(each_batch(&read).next().map(|batch| batch.header.leader_epoch.0))
     };
-    let Some(first) = epoch_at(from).await? else { return Ok(()) };
-    let epochs = (first, epoch_at(to - 1).await?.unwrap_or(first));
+    let Some(first) = epoch_at(removed.start).await? else { return Ok(()) };
+    let epochs = (first, epoch_at(removed.end - 1).await?.unwrap_or(first));
     site.submit(vec![LinkChange::GiveUp { id: replica.topic_id, partition: replica.index, epochs }.into()]).await
 }
 
@@ -113,8 +115,8 @@ pub(super) async fn empty(site: &impl Site, replica: &Replica, emptying: Emptyin
     if is_archive {
         let (topic, partition) = (&*replica.topic, replica.index);
         tracing::warn!(topic, partition, "a link sets all records of a partition aside, and copies it again");
-        let scan = scan(site, replica, (0, end), Scan::new(KafkaOffset::ZERO, false)).await?;
-        set_aside_lost(site, replica, (0, end), &scan, &Copied::new()).await?;
+        let scan = scan(site, replica, &(0..end), Scan::new(KafkaOffset::ZERO, false)).await?;
+        set_aside_lost(site, replica, &(0..end), &scan, &Copied::new()).await?;
     }
 
     // A failover must know that the new copy is unfinished, also after an election and without the source. Below level 7
@@ -136,8 +138,8 @@ async fn order_rewind(site: &impl Site, replica: &Replica, stage: Stage, end: i6
     Err(Error::Moved)
 }
 
-async fn scan(site: &impl Site, replica: &Replica, offsets: (i64, i64), mut scan: Scan) -> Result<Scan> {
-    let mut reader = Reader::new(offsets);
+async fn scan(site: &impl Site, replica: &Replica, offsets: &Range<i64>, mut scan: Scan) -> Result<Scan> {
+    let mut reader = Reader(offsets.clone());
     while let Some(read) = reader.next(site, replica).await? {
         each_batch(&read).for_each(|batch| scan.add(&batch));
     }
@@ -147,11 +149,11 @@ async fn scan(site: &impl Site, replica: &Replica, offsets: (i64, i64), mut scan
 async fn set_aside_lost(
     site: &impl Site,
     replica: &Replica,
-    offsets: (i64, i64),
+    offsets: &Range<i64>,
     scan: &Scan,
     copied: &Copied,
 ) -> Result<()> {
-    let mut reader = Reader::new(offsets);
+    let mut reader = Reader(offsets.clone());
     let mut writer = aside::Writer::default();
     while let Some(read) = reader.next(site, replica).await? {
         let mut from = Some(KafkaOffset::ZERO);
@@ -179,21 +181,17 @@ async fn compacted_end(site: &impl Site, replica: &Replica, end: i64) -> Result<
 }
 
 /// Reads the batches between two offsets, without those that the mirror's own retention deletes meanwhile.
-struct Reader(i64, i64);
+struct Reader(Range<i64>);
 
 impl Reader {
-    const fn new((from, to): (i64, i64)) -> Self {
-        Self(from, to)
-    }
-
     async fn next(&mut self, site: &impl Site, replica: &Replica) -> Result<Option<Vec<Bytes>>> {
-        if self.0 >= self.1 {
+        if self.0.is_empty() {
             return Ok(None);
         }
-        let Done::Batches(read) = replica.order(site, Order::Read { from: self.0 }).await? else {
+        let Done::Batches(read) = replica.order(site, Order::Read { from: self.0.start }).await? else {
             return Err(Error::unexpected_reply());
         };
-        self.0 = each_batch(&read).last().map_or(self.1, |last| last.header.next_offset().0);
+        self.0.start = each_batch(&read).last().map_or(self.0.end, |last| last.header.next_offset().0);
         Ok(Some(read))
     }
 }
