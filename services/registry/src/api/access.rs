@@ -44,8 +44,12 @@ impl Call<'_> {
 
     /// The config without an alias that names a hidden subject.
     pub(super) fn shown_config(&self, scope: &Subject, mut config: Config) -> Config {
-        config.alias.take_if(|alias| !alias.is_empty() && !self.may_see(&scope.sibling(alias)));
+        config.alias.take_if(|alias| self.hides_alias(scope, alias));
         config
+    }
+
+    pub(super) fn hides_alias(&self, scope: &Subject, alias: &str) -> bool {
+        !alias.is_empty() && !self.may_see(&scope.sibling(alias))
     }
 
     /// Who may see a schema may also read those that it refers to, because it is useless without them.

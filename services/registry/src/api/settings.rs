@@ -87,10 +87,13 @@ pub(super) fn set_config(call: &mut Call<'_>) -> Result<Response> {
         call.require(Operation::AlterConfigs, &scope.sibling(alias))?;
     }
     call.require_writable(&scope)?;
-    let mut members = members_of(&call.shown_config(&scope, config.clone()));
+    let mut members = members_of(&config);
     // Metadata can be sensitive.
-    let plain: Map<_, _> = members_of(&config).into_iter().filter(|(_, value)| !value.is_object()).collect();
+    let plain: Map<_, _> = members.clone().into_iter().filter(|(_, value)| !value.is_object()).collect();
     call.note("config", Value::Object(plain));
+    if config.alias.as_ref().is_some_and(|alias| call.hides_alias(&scope, alias)) {
+        members.remove("alias");
+    }
     call.write(Record::Config(scope, Some(config)));
     if let Some(level) = members.remove(LEVEL) {
         members.insert(LEVEL_IN_PUT.to_owned(), level);

@@ -65,3 +65,30 @@ impl<'a> Payloads<'a> {
         decoders.run(&job, &bytes, &schemas)?.into_iter().map(fault).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use thalweg_decoder::Serial;
+    use thalweg_schema::Format;
+
+    use super::*;
+
+    #[test]
+    fn large_schemas_fill_a_job_as_large_payloads_do() {
+        let decoders = Pool::in_this_process();
+        let mut payloads = Payloads::new(&decoders);
+        let framed = Framed::of(&[0, 0, 0, 0, 1], None).unwrap();
+        let large = || {
+            let imports = vec![("n".repeat(IMPORTS_BYTES_MAX - 1), "1".into())];
+            Source { serial: Serial::next(), format: Format::Avro, text: "1".into(), imports }
+        };
+
+        let first = large();
+        (0..3).for_each(|record| payloads.add(record, Side::Value, &framed, &first));
+        assert!(!payloads.is_full());
+        payloads.add(3, Side::Value, &framed, &large());
+        assert!(payloads.is_full());
+    }
+}
