@@ -66,24 +66,16 @@ impl ClusterImage {
                 }
                 Ok(())
             }
-            LinkChange::Stop { id, partition, stop } => self.change_mirror(id, |mirror| {
-                let is_copying = mirror.stage.is_copying();
-                let found = usize::try_from(partition).ok().and_then(|index| mirror.partitions.get_mut(index));
-                if let Some(partition) = found.filter(|_| is_copying) {
+            LinkChange::Stop { id, partition, stop } => self.change_mirrored(id, partition, |stage, partition| {
+                if stage.is_copying() {
                     partition.stop = Some(stop);
                 }
             }),
-            LinkChange::Recopy { id, partition, end } => self.change_mirror(id, |mirror| {
-                let found = usize::try_from(partition).ok().and_then(|index| mirror.partitions.get_mut(index));
-                if let Some(partition) = found {
-                    partition.recopy_end = Some(end);
-                }
-            }),
-            LinkChange::GiveUp { id, partition, epochs } => self.change_mirror(id, |mirror| {
-                let found = usize::try_from(partition).ok().and_then(|index| mirror.partitions.get_mut(index));
-                if let Some(partition) = found {
-                    partition.given_up_epochs.get_or_insert(epochs);
-                }
+            LinkChange::Recopy { id, partition, end } => {
+                self.change_mirrored(id, partition, |_, partition| partition.recopy_end = Some(end))
+            }
+            LinkChange::GiveUp { id, partition, epochs } => self.change_mirrored(id, partition, |_, partition| {
+                partition.given_up_epochs.get_or_insert(epochs);
             }),
             LinkChange::Resume { id, source_ends } => {
                 let is_recorded = self.version_for_links().is_some();
@@ -271,6 +263,15 @@ impl ClusterImage {
 
     fn mirror_ids(&self, link: &str, is_wanted: impl Fn(&Mirror) -> bool) -> Vec<Uuid> {
         self.mirrors(link).filter(|(_, mirror)| is_wanted(mirror)).map(|(topic, _)| topic.id).collect()
+    }
+
+    /// Like [`Self::change_mirror`], for one partition.
+    fn change_mirrored(&mut self, id: Uuid, index: i32, change: impl FnOnce(Stage, &mut MirrorPartition)) -> Applied {
+        self.change_mirror(id, |mirror| {
+            if let Some(partition) = usize::try_from(index).ok().and_then(|index| mirror.partitions.get_mut(index)) {
+                change(mirror.stage, partition);
+            }
+        })
     }
 
     /// Does nothing for a topic that is deleted or no mirror.
