@@ -101,11 +101,11 @@ impl<S: Site> Shared<S> {
         }
     }
 
-    /// Removes files from the end until one opens.
-    pub(crate) async fn take_newest_intact(&self, files: &mut Vec<File>) -> Result<Option<Point>> {
+    /// Removes files from the end until one opens. Returns its round with it.
+    pub(crate) async fn take_newest_intact(&self, files: &mut Vec<File>) -> Result<Option<(u64, Point)>> {
         while let Some(file) = files.pop() {
             match self.read_point_unless_lost(&file).await? {
-                Ok(point) => return Ok(Some(point)),
+                Ok(point) => return Ok(Some((file.round, point))),
                 Err(Lost(error)) => tracing::warn!(%error, "an earlier cut stands in for this one"),
             }
         }

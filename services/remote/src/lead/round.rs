@@ -178,7 +178,7 @@ impl<S: Site> Round<'_, S> {
     async fn previous(&self) -> Result<Option<Point>> {
         let shared = &self.lead.shared;
         let mut files = shared.bucket.cuts_and_backups(self.turn.owner).await?;
-        shared.take_newest_intact(&mut files).await
+        Ok(shared.take_newest_intact(&mut files).await?.map(|(_, cut)| cut))
     }
 
     /// Makes attempts until one has no trouble that a further one could avoid.

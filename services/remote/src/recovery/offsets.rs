@@ -16,9 +16,6 @@ use crate::node::Shared;
 use crate::point::Point;
 use crate::{Error, Result, Site};
 
-/// A fork this long before a cut counts as later, because clocks differ. Its groups then repeat records, and skip none.
-const FORK_MARGIN_MS: i64 = 60_000;
-
 /// The offsets in the newest cut that has read this coordinator's partition. `None` if it had none.
 pub(crate) async fn preview_offsets<S: Site>(
     shared: &Shared<S>,
@@ -40,10 +37,10 @@ pub(crate) async fn preview_offsets<S: Site>(
     let searching = async {
         shared.bucket.check_mark(owner).await?;
         let mut files = shared.bucket.cuts_and_backups(owner).await?;
-        while let Some(cut) = shared.take_newest_intact(&mut files).await? {
+        while let Some((round, cut)) = shared.take_newest_intact(&mut files).await? {
             let end_offset = cut.coordinator_ends.get(&log.0).copied();
             if end_offset.is_some() || !is_stale(&cut) {
-                let offsets = offsets_in(&cut, &image, log);
+                let offsets = offsets_in(&cut, round, &image, log);
                 return Ok(Some(StoredOffsets { taken_ms: cut.taken_ms, end_offset, offsets }));
             }
         }
@@ -54,14 +51,13 @@ pub(crate) async fn preview_offsets<S: Site>(
 }
 
 /// The cut's offsets that this log holds, in the topics that still exist. None lies beyond a later fork.
-fn offsets_in(cut: &Point, image: &ClusterImage, log: GroupId) -> Vec<UnsetOffset> {
+fn offsets_in(cut: &Point, round: u64, image: &ClusterImage, log: GroupId) -> Vec<UnsetOffset> {
     let is_log = |info: Option<&PartitionInfo>| info.is_some_and(|info| info.group == log);
     let mut offsets = Vec::new();
     let mut add = |group: &str, topic: &str, partition: i32, offset: i64| {
         let info = image.topic(topic).and_then(|topic| topic.partition(PartitionIndex(partition)));
-        let forks = info.into_iter().flat_map(|info| info.forks.iter());
-        let later = forks.filter(|fork| fork.date.0 > cut.taken_ms.saturating_sub(FORK_MARGIN_MS));
-        let offset = later.map(|fork| fork.offset.0).fold(offset, i64::min);
+        let fork = info.and_then(|info| info.forks.offset_after_round(round));
+        let offset = fork.map_or(offset, |fork| offset.min(fork.0));
         offsets.push(UnsetOffset { group: group.to_owned(), topic: topic.to_owned(), partition, offset });
     };
 

@@ -13,8 +13,6 @@ use crate::metadata::MirrorPartition;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Removal {
-    /// The remote store's last round that had begun.
-    pub(super) round: u64,
     /// The leader epochs of the first and the last removed record.
     pub(super) epochs: Option<(i32, i32)>,
     /// As in [`Missed`].
@@ -42,17 +40,20 @@ pub struct Missed {
 }
 
 impl Removal {
-    pub(super) fn of(partition: &MirrorPartition, round: u64) -> Self {
+    pub(super) fn of(partition: &MirrorPartition) -> Self {
         let is_copied_again = partition.starts_over || partition.recopy_end.is_some();
-        Self { round, epochs: partition.given_up_epochs, stable: (!is_copied_again).then_some(partition.end.stable) }
+        Self { epochs: partition.given_up_epochs, stable: (!is_copied_again).then_some(partition.end.stable) }
     }
 
     /// For a fork that takes the place of an earlier one.
     pub(super) fn merged(earlier: &Fork, later: &Fork) -> Option<Self> {
-        let is_same_point = earlier.offset == later.offset;
-        let removal = later.removal.or(earlier.removal)?;
-        let earlier_stable = earlier.removal.map_or(removal.stable, |earlier| earlier.stable);
-        Some(Self { stable: removal.stable.min(earlier_stable).filter(|_| is_same_point), ..removal })
+        let removals = [earlier.removal, later.removal].into_iter().flatten();
+        let both = removals.reduce(|one, other| {
+            let ranges = one.epochs.into_iter().chain(other.epochs);
+            let epochs = ranges.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)));
+            Self { epochs, stable: one.stable.min(other.stable) }
+        })?;
+        Some(Self { stable: both.stable.filter(|_| earlier.offset == later.offset), ..both })
     }
 }
 
@@ -63,7 +64,7 @@ impl Forks {
             let removal = fork.removal?;
             let is_later = match vintage {
                 Vintage::Term(term) => term < Term::from(fork.epoch),
-                Vintage::Round(round) => round <= removal.round,
+                Vintage::Round(round) => round <= fork.round,
                 Vintage::LastBatch(epoch) => {
                     let is_removed = removal.epochs.is_some_and(|(first, last)| (first..=last).contains(&epoch.0));
                     is_removed || self.is_undone_by(fork, epoch)

@@ -90,6 +90,8 @@ pub struct Fork {
     pub epoch: LeaderEpoch,
     /// The highest epoch that was known before the fork, among the partitions that forked together.
     pub known_epoch: LeaderEpoch,
+    /// The remote store's rounds up to this one began before the fork.
+    pub round: u64,
     /// Present for a failback, and for a fork that has taken the place of one.
     pub removal: Option<Removal>,
     pub cause: ForkCause,
@@ -105,6 +107,8 @@ struct ForkRecord {
     kept_end: Option<i64>,
     epoch: i32,
     known_epoch: i32,
+    #[serde(default)]
+    round: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     removal: Option<Removal>,
     cause: ForkCause,
@@ -119,6 +123,7 @@ impl From<Fork> for ForkRecord {
             kept_end: (fork.kept_end != fork.offset).then_some(fork.kept_end.0),
             epoch: fork.epoch.0,
             known_epoch: fork.known_epoch.0,
+            round: fork.round,
             removal: fork.removal,
             cause: fork.cause,
             date_ms: fork.date.0,
@@ -134,6 +139,7 @@ impl From<ForkRecord> for Fork {
             kept_end: KafkaOffset(record.kept_end.unwrap_or(record.offset)),
             epoch: LeaderEpoch(record.epoch),
             known_epoch: LeaderEpoch(record.known_epoch),
+            round: record.round,
             removal: record.removal,
             cause: record.cause,
             date: TimestampMs(record.date_ms),
@@ -167,6 +173,11 @@ impl Forks {
     /// is the current history.
     pub fn offset_after(&self, number: ForkNumber) -> Option<KafkaOffset> {
         self.iter().filter(|fork| fork.number > number).map(|fork| fork.offset).min()
+    }
+
+    /// The same for the history of a cut from this round.
+    pub fn offset_after_round(&self, round: u64) -> Option<KafkaOffset> {
+        self.iter().filter(|fork| round <= fork.round).map(|fork| fork.offset).min()
     }
 
     /// The forks since the partition last became a mirror, newest first. A mirror's records keep their source's epochs,
@@ -433,13 +444,14 @@ impl ClusterImage {
             let offset = fork.shared.unwrap_or(*end);
             let returned = topic.mirror.as_ref().filter(|_| fork.cause == ForkCause::Failback);
             let known_to_link = returned.and_then(|mirror| mirror.partitions.get(usize::try_from(index.0).ok()?));
-            let removal = known_to_link.map(|partition| Removal::of(partition, self.remote.round));
+            let removal = known_to_link.map(Removal::of);
             info.forks.push(Fork {
                 number,
                 offset,
                 kept_end: *end,
                 epoch,
                 known_epoch: known,
+                round: self.remote.round,
                 removal,
                 cause: fork.cause,
                 date,

@@ -93,11 +93,12 @@ fn a_kept_log_shares_nothing_after_a_fork_that_it_has_missed() {
 fn forks(all: &[(ForkCause, i64, i32, i32)]) -> Forks {
     let mut forks = Forks::default();
     for (number, (cause, offset, known_epoch, epoch)) in (1..).zip(all.iter().copied()) {
-        let removal =
-            (cause == ForkCause::Failback).then_some(Removal { round: 70, epochs: None, stable: Some(offset) });
+        let removal = (cause == ForkCause::Failback).then_some(Removal { epochs: None, stable: Some(offset) });
         let number = ForkNumber(number);
-        forks
-            .push(ForkRecord { number, offset, kept_end: None, epoch, known_epoch, removal, cause, date_ms: 0 }.into());
+        forks.push(
+            ForkRecord { number, offset, kept_end: None, epoch, known_epoch, round: 70, removal, cause, date_ms: 0 }
+                .into(),
+        );
     }
     forks
 }
@@ -265,4 +266,23 @@ fn a_new_copy_voids_all_older_ones() {
     let mut drills = forks(&[(ForkCause::Failback, 3, 0, 500_000), (ForkCause::Failback, 6, 0, 510_000)]);
     drills.0.last_mut().unwrap().removal.as_mut().unwrap().stable = None;
     assert_eq!(drills.failbacks_since(Vintage::Round(70)), Some(Missed { offset: KafkaOffset(3), stable: None }));
+}
+
+#[test]
+fn merged_failbacks_know_the_removed_epochs_of_both() {
+    let mut drills = forks(&[(ForkCause::Failback, 3, 0, 500_000), (ForkCause::Failback, 3, 0, 600_000)]);
+    for (fork, epoch) in drills.0.iter_mut().zip([490_000, 590_000]) {
+        fork.removal.as_mut().unwrap().epochs = Some((epoch, epoch));
+    }
+    let [first, second] = drills.0[..] else { unreachable!() };
+    assert_eq!(Removal::merged(&first, &second).unwrap().epochs, Some((490_000, 590_000)));
+}
+
+#[test]
+fn only_a_cut_from_before_a_fork_has_offsets_of_the_other_history() {
+    let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+    image.remote.round = 70;
+    recover(&mut image, 7);
+    let lowered = [70, 71].map(|round| info(&image).forks.offset_after_round(round));
+    assert_eq!(lowered, [Some(KafkaOffset(7)), None]);
 }

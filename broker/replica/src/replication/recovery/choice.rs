@@ -251,6 +251,20 @@ mod tests {
     }
 
     #[test]
+    fn a_replica_that_has_missed_a_failback_is_usable_only_if_that_left_its_records_alone() {
+        let missed_by = |stable: Option<i64>, term, offset| {
+            let fork = serde_json::json!({
+                "number": 1, "offset": 3, "epoch": 10_000, "known_epoch": 0, "cause": "failback", "date_ms": 0,
+                "removal": { "epochs": null, "stable": stable },
+            });
+            let forks = serde_json::from_value(serde_json::json!([fork])).expect("a valid record");
+            LogEnd { term, offset, ..LogEnd::default() }.missed_failback(&forks).map(|offset| offset.0)
+        };
+        assert_eq!([missed_by(Some(3), 5, 3), missed_by(Some(3), 5, 4)], [None, Some(3)]);
+        assert_eq!([missed_by(None, 5, 3), missed_by(None, 10_001, 3)], [Some(0), None]);
+    }
+
+    #[test]
     fn the_command_names_the_highest_known_term() {
         let command = command(&cluster(3), GROUP, 1, &[(1, log(0, 2, 9)), (2, log(0, 6, 1))], Sources::Replica);
         assert!(matches!(command, Ok(Command::RecoverPartition { node_id: 1, term: 7, .. })), "{command:?}");
