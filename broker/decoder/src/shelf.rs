@@ -27,7 +27,7 @@ pub struct Source {
     pub format: Format,
     pub text: Arc<str>,
     /// Names and texts. Each follows those that it refers to itself.
-    pub imports: Vec<(String, Arc<str>)>,
+    pub imports: Vec<(Arc<str>, Arc<str>)>,
 }
 
 impl Source {

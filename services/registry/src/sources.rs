@@ -9,6 +9,9 @@ use crate::error::{Error, Result};
 use crate::limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX};
 use crate::model::{Definition, Deleted, Reference, State, Subject, Wanted};
 
+/// A name and a text. Both are shared with the state, so a request holds no copies.
+type Import = (Arc<str>, Arc<str>);
+
 /// `subject` is the one from which its references are seen.
 pub(crate) fn stored(state: &State, subject: &Subject, definition: &Definition) -> Result<Source> {
     let Definition { serial, format, text, references, .. } = definition;
@@ -22,7 +25,7 @@ pub(crate) fn imports(
     subject: &Subject,
     references: &[Reference],
     deleted: Deleted,
-) -> Result<Vec<(String, Arc<str>)>> {
+) -> Result<Vec<Import>> {
     let (mut imports, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
     let mut stack = vec![(subject.clone(), references.iter(), None)];
     while let Some((referrer, remaining, import)) = stack.last_mut() {
@@ -46,7 +49,7 @@ pub(crate) fn imports(
             )));
         }
         if is_new {
-            stack.push((subject, definition.references.iter(), Some((name.clone(), Arc::clone(&definition.text)))));
+            stack.push((subject, definition.references.iter(), Some((Arc::clone(name), Arc::clone(&definition.text)))));
         }
     }
     Ok(imports)

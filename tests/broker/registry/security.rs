@@ -176,6 +176,8 @@ fn users_have_the_rights_of_their_topics() {
     assert_eq!(it.code(reader, "DELETE /associations/resources/id-of-merger", Value::Null), 40410);
     assert_eq!(it.ask(writer, "DELETE /associations/resources/id-of-merger", Value::Null), Value::Null);
     assert_eq!(it.ask(admin, "GET /associations/resources/id-of-merger", Value::Null), json!([]));
+    assert_eq!(it.code(writer, "PUT /config/orders-key", json!({ "alias": "salaries-value" })), 40301);
+    assert_eq!(it.code(writer, "PUT /config/orders-key", level()), 0);
     assert!(associate(admin, "orders", "salaries-value").contains("salaries"));
     let refusal = associate(writer, "orders", "orders-value");
     assert!(refusal.contains("40301") && !refusal.contains("salaries"), "{refusal}");

@@ -74,6 +74,7 @@ pub(super) fn set_config(call: &mut Call<'_>) -> Result<Response> {
         sent.insert(LEVEL.to_owned(), level);
     }
     let mut members = call.state.configs().get(&scope).map(|old| members_of(old)).unwrap_or_default();
+    let sends_alias = sent.contains_key("alias");
     members.extend(sent);
     let invalid = |error| Code::BadRequest.because(format_args!("Invalid config: {error:.500}"));
     let config = Config::deserialize(Value::Object(members)).map_err(invalid)?;
@@ -83,7 +84,9 @@ pub(super) fn set_config(call: &mut Call<'_>) -> Result<Response> {
     }
     // An alias sends everybody's writes and deletes to its target.
     let old_alias = call.state.configs().get(&scope).and_then(|old| old.alias.as_ref());
-    if let Some(alias) = config.alias.as_ref().filter(|alias| !alias.is_empty() && Some(*alias) != old_alias) {
+    // A hidden alias that is sent again needs the right too, or the answer would confirm a guess.
+    let is_kept = |alias: &String| Some(alias) == old_alias && !(sends_alias && call.hides_alias(&scope, alias));
+    if let Some(alias) = config.alias.as_ref().filter(|alias| !alias.is_empty() && !is_kept(alias)) {
         call.require(Operation::AlterConfigs, &scope.sibling(alias))?;
     }
     call.require_writable(&scope)?;

@@ -27,7 +27,7 @@ pub(crate) struct Definition {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(crate) struct Reference {
     #[serde(default, deserialize_with = "lenient::or_default")]
-    pub(crate) name: String,
+    pub(crate) name: Arc<str>,
     /// Without a context, it is in that of the schema that refers to it.
     #[serde(default, deserialize_with = "lenient::or_default")]
     pub(crate) subject: String,
@@ -75,7 +75,7 @@ impl Definition {
     pub(super) fn digest(&self) -> Uuid {
         let mut digest = Md5::new_with_prefix(&*self.text);
         for reference in &self.references {
-            digest.update(&reference.name);
+            digest.update(&*reference.name);
             digest.update(&reference.subject);
             digest.update(reference.version.to_be_bytes());
         }

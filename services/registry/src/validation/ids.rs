@@ -7,13 +7,12 @@ use thalweg_schema::wire::{Framed, MessagePath, SchemaKey, Side};
 use thalweg_schema::{Format, RecordNames};
 
 use crate::jobs::NameRecords;
-use crate::limits::{COMPARED_BYTES_MAX, IMPORTS_BYTES_MAX};
+use crate::limits::COMPARED_BYTES_MAX;
 use crate::model::{Definition, State, Subject};
 use crate::sources;
 
 /// The admitted schemas that a batch keeps, for records that return to them.
 const EARLIER_MAX: usize = 64;
-const KEPT_NAMES_BYTES_MAX: usize = 2 * IMPORTS_BYTES_MAX;
 
 #[derive(thiserror::Error, Debug)]
 pub(super) enum Objection {
@@ -47,7 +46,7 @@ struct SideCheck<'a> {
     /// Usually all records of a batch have one schema.
     last: Option<Admitted<'a>>,
     earlier: Vec<Admitted<'a>>,
-    /// The names of references that were copied for this batch.
+    /// The names of references that were looked up for this batch.
     names_bytes: usize,
     /// The magic byte and an admitted id, if nothing after them needs a check.
     settled: Option<[u8; 5]>,
@@ -113,7 +112,7 @@ impl<'a> SideCheck<'a> {
                 Some(at) => self.earlier.swap_remove(at),
                 None => self.admit(finder, &framed)?,
             };
-            if self.earlier.len() < EARLIER_MAX && (known.is_some() || self.names_bytes <= KEPT_NAMES_BYTES_MAX) {
+            if self.earlier.len() < EARLIER_MAX {
                 self.earlier.extend(self.last.take());
             }
             let admitted = self.last.insert(next);

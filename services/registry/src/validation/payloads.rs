@@ -81,7 +81,7 @@ mod tests {
         let mut payloads = Payloads::new(&decoders);
         let framed = Framed::of(&[0, 0, 0, 0, 1], None).unwrap();
         let large = || {
-            let imports = vec![("n".repeat(IMPORTS_BYTES_MAX - 1), "1".into())];
+            let imports = vec![("n".repeat(IMPORTS_BYTES_MAX - 1).into(), "1".into())];
             Source { serial: Serial::next(), format: Format::Avro, text: "1".into(), imports }
         };
 
