@@ -26,8 +26,8 @@ pub enum Vintage {
     Term(Term),
     /// A cut or a backup.
     Round(u64),
-    /// Segments without a log.
-    LastBatch(LeaderEpoch),
+    /// Segments without a log, by the epoch and the end of their last batch.
+    LastBatch(LeaderEpoch, KafkaOffset),
 }
 
 /// The point from which an older copy can have removed records.
@@ -65,9 +65,10 @@ impl Forks {
             let is_later = match vintage {
                 Vintage::Term(term) => term < Term::from(fork.epoch),
                 Vintage::Round(round) => round <= fork.round,
-                Vintage::LastBatch(epoch) => {
+                Vintage::LastBatch(epoch, end) => {
                     let is_removed = removal.epochs.is_some_and(|(first, last)| (first..=last).contains(&epoch.0));
-                    is_removed || self.is_undone_by(fork, epoch)
+                    // The shared records can have the same epoch as the removed ones.
+                    end > fork.offset && (is_removed || self.is_undone_by(fork, epoch))
                 }
             };
             is_later.then_some(Missed { offset: fork.offset, stable: removal.stable.map(KafkaOffset) })

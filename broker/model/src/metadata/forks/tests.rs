@@ -236,7 +236,7 @@ fn only_a_copy_from_before_a_failback_has_missed_it() {
     let mut repair = forks(&[(ForkCause::Failback, 3, 11_003, 510_001)]);
     repair.0.last_mut().unwrap().removal.as_mut().unwrap().epochs = Some((1, 1));
     let term = |epoch| Vintage::Term(Term::from(LeaderEpoch(epoch)));
-    let batch = |epoch| Vintage::LastBatch(LeaderEpoch(epoch));
+    let batch = |epoch| Vintage::LastBatch(LeaderEpoch(epoch), KafkaOffset(6));
 
     for (forks, missed, current) in [
         (&rehearsal, term(500_000), term(510_001)),
@@ -244,6 +244,7 @@ fn only_a_copy_from_before_a_failback_has_missed_it() {
         (&rehearsal, batch(500_001), batch(7)),
         (&rehearsal, batch(500_000), batch(600_000)),
         (&repair, batch(1), batch(10_002)),
+        (&repair, batch(1), Vintage::LastBatch(LeaderEpoch(1), KafkaOffset(3))),
     ] {
         let from_3 = Missed { offset: KafkaOffset(3), stable: Some(KafkaOffset(3)) };
         assert_eq!(forks.failbacks_since(missed), Some(from_3), "{missed:?}");

@@ -47,11 +47,12 @@ impl LogEnd {
     /// The offset from which the log has records that a failback has removed. Its link would take them for the source's.
     fn missed_failback(self, forks: &Forks) -> Option<KafkaOffset> {
         let term = Term(self.term);
-        let vintage = if self.is_segments { Vintage::LastBatch(term.leader_epoch()) } else { Vintage::Term(term) };
+        let end = KafkaOffset(self.offset);
+        let vintage = if self.is_segments { Vintage::LastBatch(term.leader_epoch(), end) } else { Vintage::Term(term) };
         let missed = forks.failbacks_since(vintage)?;
         // A new copy has undone a deletion or a compaction, which this log may still have.
         let offset = if missed.stable.is_some() { missed.offset } else { KafkaOffset::ZERO };
-        (offset.0 < self.offset).then_some(offset)
+        (offset < end).then_some(offset)
     }
 }
 
