@@ -11,6 +11,7 @@ use thalweg_model::config::{BrokerLayers, Overrides};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::metadata::features::SHARE_VERSION;
+use thalweg_protocol::PartitionIndex;
 use thalweg_service::cluster::{Cluster, TopicOffsets};
 use thalweg_service::tasks::unless;
 use uuid::Uuid;
@@ -39,7 +40,8 @@ pub(crate) struct Surroundings {
 
 impl Surroundings {
     /// Must be read before the cut. A start offset that is too early repeats records, and a late one would skip them.
-    pub(crate) async fn read(cluster: &impl Cluster, previous: Option<&Self>) -> Self {
+    /// `previous` is of the cut before, with its round.
+    pub(crate) async fn read(cluster: &impl Cluster, previous: Option<&(u64, Self)>) -> Self {
         let image = cluster.image();
         let mut surroundings = Self {
             topic_defaults: topic_defaults(&cluster.settings().layers),
@@ -60,8 +62,11 @@ impl Surroundings {
             surroundings.has_stale_share_groups = true;
         }
 
-        if let Some(previous) = previous {
-            surroundings.fill_gaps_from(previous, |topic| image.topic_by_id(topic).is_some());
+        if let Some((round, previous)) = previous {
+            surroundings.fill_gaps_from(previous, |topic, index| {
+                let info = image.topic_by_id(topic)?.partition(PartitionIndex(index))?;
+                Some(info.forks.offset_after_round(*round).map_or(i64::MAX, |fork| fork.0))
+            });
         }
         surroundings
     }
@@ -96,12 +101,15 @@ impl Surroundings {
         is_complete && leaders == coordinators(&cluster.image())
     }
 
-    fn fill_gaps_from(&mut self, previous: &Self, topic_exists: impl Fn(Uuid) -> bool) {
+    /// `highest` gives the offset of a partition's forks since then, and `None` if the partition is gone.
+    fn fill_gaps_from(&mut self, previous: &Self, highest: impl Fn(Uuid, i32) -> Option<i64>) {
         for (group, topics) in &previous.share_groups {
-            for (topic, starts) in topics.iter().filter(|(topic, _)| topic_exists(**topic)) {
-                let known = self.share_groups.entry(group.clone()).or_default().entry(*topic).or_default();
+            for (topic, starts) in topics {
                 for (partition, start) in starts {
-                    known.entry(*partition).or_insert_with(|| start.clone());
+                    let Some(highest) = highest(*topic, *partition) else { continue };
+                    let lowered = || GroupOffset { offset: start.offset.min(highest), ..start.clone() };
+                    let known = self.share_groups.entry(group.clone()).or_default().entry(*topic).or_default();
+                    known.entry(*partition).or_insert_with(lowered);
                 }
             }
         }
@@ -143,10 +151,13 @@ mod tests {
     #[test]
     fn only_unread_offsets_of_existing_topics_come_from_the_cut_before() {
         let mut read = with_starts(&[9]);
-        read.fill_gaps_from(&with_starts(&[3, 4]), |_| false);
+        read.fill_gaps_from(&with_starts(&[3, 4]), |_, _| None);
         assert_eq!(read.share_groups, with_starts(&[9]).share_groups);
 
-        read.fill_gaps_from(&with_starts(&[3, 4]), |_| true);
+        read.fill_gaps_from(&with_starts(&[3, 4]), |_, _| Some(i64::MAX));
         assert_eq!(read.share_groups, with_starts(&[9, 4]).share_groups);
+
+        read.fill_gaps_from(&with_starts(&[3, 4, 8]), |_, _| Some(2));
+        assert_eq!(read.share_groups, with_starts(&[9, 4, 2]).share_groups, "a fork lowers what is carried");
     }
 }

@@ -156,13 +156,13 @@ impl<S: Site> Round<'_, S> {
         let mut earlier = None;
         // An unreadable cut must not prevent the next one.
         if image.topic(SHARE_STATE_TOPIC).is_some()
-            && let Ok(Some(previous)) = self.previous().await
+            && let Ok(Some((round, previous))) = self.previous().await
         {
-            earlier = previous.surroundings;
+            earlier = previous.surroundings.map(|surroundings| (round, surroundings));
         }
         let earlier = earlier.as_ref();
 
-        let is_known_trouble = earlier.is_some_and(|earlier| earlier.has_stale_share_groups);
+        let is_known_trouble = earlier.is_some_and(|(_, earlier)| earlier.has_stale_share_groups);
         let is_patient = self.patience.is_for_known_trouble || !is_known_trouble;
         let deadline = site.now() + self.patience.time;
         loop {
@@ -174,11 +174,11 @@ impl<S: Site> Round<'_, S> {
         }
     }
 
-    /// The newest cut or backup that is intact.
-    async fn previous(&self) -> Result<Option<Point>> {
+    /// The newest cut or backup that is intact, with its round.
+    async fn previous(&self) -> Result<Option<(u64, Point)>> {
         let shared = &self.lead.shared;
         let mut files = shared.bucket.cuts_and_backups(self.turn.owner).await?;
-        Ok(shared.take_newest_intact(&mut files).await?.map(|(_, cut)| cut))
+        shared.take_newest_intact(&mut files).await
     }
 
     /// Makes attempts until one has no trouble that a further one could avoid.
