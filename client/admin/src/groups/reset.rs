@@ -26,6 +26,8 @@ pub struct Goal {
     /// Empty for every partition with a committed offset.
     pub scopes: Vec<Scope>,
     pub targets: Targets,
+    /// A group that does not exist becomes a share group.
+    pub creates_share_group: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -112,7 +114,7 @@ async fn draft<'a>(brokers: &mut impl Brokers, all: &[Listed], goals: &'a [Goal]
 
     let drafts = goals.iter().zip(committed).map(|(goal, committed)| {
         let committed = committed?;
-        let is_share = by_name.get(goal.group.as_str()).is_some_and(|listed| listed.is_share());
+        let is_share = by_name.get(goal.group.as_str()).map_or(goal.creates_share_group, |listed| listed.is_share());
         Ok(Draft { goal, is_share, partitions: partitions(goal, &committed)?, committed })
     });
     drafts.collect()

@@ -52,6 +52,7 @@ impl Command {
             }
             Self::ResetToEarliest { group, topic } => {
                 let goal = reset::Goal {
+                    creates_share_group: false,
                     group,
                     scopes: scope::parse(&topic).into_iter().collect(),
                     targets: Targets::Same(Target::Earliest),

@@ -1,6 +1,8 @@
 //! `thalweg cluster recover`: lists and recovers partitions that lost their majority. `--metadata` does the same for
 //! the cluster's metadata.
 
+use std::collections::BTreeSet;
+
 use clap::{ArgGroup, Args};
 use serde::Serialize;
 use thalweg_messages::admin::{
@@ -20,7 +22,8 @@ use crate::failure::Failure;
 use crate::output::Table;
 
 /// The topics whose content a cut has as groups' offsets, and not as records.
-const OFFSETS_TOPICS: [&str; 2] = ["__consumer_offsets", "__share_group_state"];
+const SHARE_STATE_TOPIC: &str = "__share_group_state";
+const OFFSETS_TOPICS: [&str; 2] = ["__consumer_offsets", SHARE_STATE_TOPIC];
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").args(["partition", "metadata"])))]
@@ -84,6 +87,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let AdminReply::Leftovers(mut partitions) = cluster.admin(&AdminRequest::Leftovers)? else {
         return Err(Failure::new("cannot list the leaderless partitions"));
     };
+    let leaderless: BTreeSet<_> = partitions.iter().map(|one| (one.topic.clone(), one.partition)).collect();
     if let Some((topic, number)) = &arguments.partition {
         partitions.retain(|one| one.topic == *topic && one.partition == *number);
         if partitions.is_empty() {
@@ -115,7 +119,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             && let Some(loss) = recover_losses::of_offsets(wanted, node, &cut)
         {
             unasked.push(loss);
-            unset_offsets = cut.offsets;
+            unset_offsets = final_offsets(cut.offsets, &leaderless, arguments.without_store)?;
         }
         if keeps_offsets && store_problem.is_some() && !arguments.without_store {
             unasked.push(recover_losses::of_unknown_offsets(wanted));
@@ -133,6 +137,24 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     }
     let report = Report { partitions, kept, fork, stored, store_problem, losses, unset_offsets };
     global.output().emit(&report, |report| text_of(report, arguments))
+}
+
+/// The offsets that no pending recovery can make too high. Only `--without-store` gives up the others.
+fn final_offsets(
+    mut offsets: Vec<UnsetOffset>,
+    leaderless: &BTreeSet<(String, i32)>,
+    without_store: bool,
+) -> Result<Vec<UnsetOffset>, Failure> {
+    let may_fork = |unset: &UnsetOffset| leaderless.contains(&(unset.topic.clone(), unset.partition));
+    if let Some(UnsetOffset { topic, partition, .. }) = offsets.iter().find(|unset| may_fork(unset))
+        && !without_store
+    {
+        let problem = format!("a cut has groups' offsets in {topic}:{partition}, whose recovery may lower them");
+        return Err(Failure::new(problem)
+            .hint("bring that partition back or recover it first; --without-store gives up its offsets"));
+    }
+    offsets.retain(|unset| !may_fork(unset));
+    Ok(offsets)
 }
 
 /// The losses that need `--accept`, and the one that `--without-store` asks for.
@@ -200,6 +222,7 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
             table.row([one.topic.clone(), partition, node, epoch, end, state_of(replica).to_owned()]);
         }
     }
+    let are_of_share_groups = report.partitions.iter().all(|one| one.topic == SHARE_STATE_TOPIC);
     let has_no_replica = report.partitions.iter().all(is_all_lost);
     let uses_store = !arguments.without_store && report.stored.iter().any(|stored| stored.is_recoverable);
     let may_use_store = uses_store || !arguments.without_store && report.store_problem.is_some();
@@ -235,7 +258,7 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
         + &consent::render(&report.losses)
         + &what
         + &forks::text_of(report.fork.as_slice())
-        + &offsets_text(&report.unset_offsets)
+        + &offsets_text(&report.unset_offsets, are_of_share_groups)
 }
 
 fn store_text_of(report: &Report, arguments: &Arguments) -> String {
@@ -258,4 +281,20 @@ fn store_text_of(report: &Report, arguments: &Arguments) -> String {
         );
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_offset_is_printed_for_a_partition_that_may_still_fork() {
+        let unset = |partition| UnsetOffset { group: "g".to_owned(), topic: "t".to_owned(), partition, offset: 10 };
+        let leaderless = BTreeSet::from([("t".to_owned(), 1)]);
+        let printed = |offsets, without_store| final_offsets(offsets, &leaderless, without_store).ok();
+
+        assert_eq!(printed(vec![unset(0)], false), Some(vec![unset(0)]));
+        assert_eq!(printed(vec![unset(0), unset(1)], false), None);
+        assert_eq!(printed(vec![unset(0), unset(1)], true), Some(vec![unset(0)]));
+    }
 }

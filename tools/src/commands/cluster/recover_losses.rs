@@ -69,7 +69,8 @@ pub(super) fn of_store(partition: &Leftover, node: i32, unused: &StoredPartition
 /// The groups' offsets that a cut has, unless the kept replica of their coordinator is known to reach that cut.
 pub(super) fn of_offsets(partition: &Leftover, node: i32, cut: &StoredOffsets) -> Option<Loss> {
     let kept = partition.replicas.iter().find(|replica| replica.node == node)?;
-    if cut.end_offset.is_some_and(|end| kept.end_offset >= Some(end)) {
+    // The offsets of a replica from before a recovery belong to another history than the cut's.
+    if kept.state != LeftState::Fenced && cut.end_offset.is_some_and(|end| kept.end_offset >= Some(end)) {
         return None;
     }
 
@@ -185,6 +186,10 @@ mod tests {
     #[test]
     fn a_cuts_offsets_are_lost_unless_the_kept_replica_reaches_it() {
         let partition = partition((2, 10, LeftState::Intact), (2, 15, LeftState::Intact));
+        let fenced = self::partition((1, 51, LeftState::Fenced), (2, 15, LeftState::Intact));
+        let cut = StoredOffsets { taken_ms: 0, end_offset: Some(10), offsets: Vec::new() };
+        assert!(of_offsets(&fenced, 1, &cut).is_some());
+
         let is_lost = |node, end_offset| {
             of_offsets(&partition, node, &StoredOffsets { taken_ms: 0, end_offset, offsets: Vec::new() }).is_some()
         };

@@ -51,6 +51,9 @@ pub(crate) struct Arguments {
     /// Reset to the offsets in a file written by `--export`
     #[arg(long, value_name = "FILE", groups = ["target", "scope"])]
     from_file: Option<PathBuf>,
+    /// Create a group that does not exist as a share group
+    #[arg(long)]
+    share: bool,
     /// Commit the new offsets; the default is a dry run
     #[arg(long)]
     execute: bool,
@@ -123,7 +126,8 @@ impl Arguments {
             }
         }
         let listed = || Targets::Listed(rows().map(|row| ((row.topic.clone(), row.partition), row.offset)).collect());
-        Ok(Goal { group: group.to_owned(), scopes, targets: target.map_or_else(listed, Targets::Same) })
+        let targets = target.map_or_else(listed, Targets::Same);
+        Ok(Goal { group: group.to_owned(), scopes, targets, creates_share_group: self.share })
     }
 
     /// `None` if a file gives each partition's offset.

@@ -108,11 +108,11 @@ impl From {
         text += &lines("", &report.remarks);
         text += &consent::render(&report.losses);
         text += &lines("! ", &report.faults);
-        text + &offsets_text(&report.unset_offsets)
+        text + &offsets_text(&report.unset_offsets, false)
     }
 }
 
-pub(crate) fn offsets_text(offsets: &[UnsetOffset]) -> String {
+pub(crate) fn offsets_text(offsets: &[UnsetOffset], are_of_share_groups: bool) -> String {
     if offsets.is_empty() {
         return String::new();
     }
@@ -123,7 +123,8 @@ pub(crate) fn offsets_text(offsets: &[UnsetOffset]) -> String {
         offset: unset.offset,
     };
     let rows: Vec<_> = offsets.iter().map(row).collect();
-    format!("\nthese offsets are not set; {SETTING_OFFSETS}\n{}", reset_file::render(&rows))
+    let flag = if are_of_share_groups { " with --share" } else { "" };
+    format!("\nthese offsets are not set; {SETTING_OFFSETS}{flag}\n{}", reset_file::render(&rows))
 }
 
 pub(crate) fn cluster(global: &Global, from: &From) -> Result<(), Failure> {

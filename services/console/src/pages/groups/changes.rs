@@ -54,7 +54,7 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             .option("--topic", &named)
             .flag("--all-topics", named.is_empty());
         let ((target, command), mut client) = (target(&visit.form, visit.review.now_ms(), command)?, visit.client());
-        let goal = Goal { group: name.to_owned(), scopes, targets: Targets::Same(target) };
+        let goal = Goal { group: name.to_owned(), scopes, targets: Targets::Same(target), creates_share_group: false };
         let mut plan = only(reset::plan(&mut client, std::slice::from_ref(&group), &[goal]).await)?;
         // The coordinator would commit the other topics, and refuse only this one.
         plan.changes.iter().try_for_each(|change| visit.require(Operation::Read, On::Topic(&change.topic)))?;
