@@ -288,6 +288,8 @@ pub struct Report {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UnsetOffset {
     pub group: String,
+    #[serde(default)]
+    pub is_share: bool,
     pub topic: String,
     pub partition: i32,
     pub offset: i64,

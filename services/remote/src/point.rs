@@ -258,7 +258,7 @@ impl Point {
             cluster: self.cluster.clone(),
             backup,
             taken_ms: self.taken_ms,
-            groups: self.groups.len(),
+            groups: self.groups.len() + self.surroundings.as_ref().map_or(0, |saved| saved.share_groups.len()),
             objects: self.count_objects(),
             keys: keys.iter().map(|key| format!("{key:08x}")).collect(),
             topics: self.topics.iter().map(topic).collect(),

@@ -223,7 +223,8 @@ fn share_groups_that_are_switched_off_fail_no_backup_and_get_no_offsets() {
 
     let (_node, site) = one_with(options());
     site.refuses("cluster restore --backup last", "share.version=0");
-    site.says("cluster restore --backup last --accept missing-offsets", "workers,tasks,0,0");
+    let report = site.says("cluster restore --backup last --accept missing-offsets", "workers,tasks,0,0");
+    assert!(report.contains("--share --from-file"), "{report}");
 }
 
 #[test]

@@ -16,6 +16,10 @@ const RECOVER: &str = "cluster recover archive:0 --keep 3";
 
 fn create_on(site: &Site, topic: &str, replicas: &str, settings: &str) {
     site.run(&format!("topic create {topic} {settings} -c retention.ms=-1"));
+    move_to(site, topic, replicas);
+}
+
+fn move_to(site: &Site, topic: &str, replicas: &str) {
     eventually(|| site.try_run(&format!("reassign start --topic {topic} --replicas {replicas}")));
     becomes(replicas.split(',').count(), || {
         let metadata = site.producer(&[]).client().fetch_metadata(Some(topic), PATIENCE);
@@ -428,6 +432,25 @@ fn an_unclean_election_leaves_the_groups_offsets_to_the_operator() {
 
     cluster.get(3).await_log("a cut may have later offsets");
     kept.refuses("cluster recover __consumer_offsets:0 --keep 3 --execute", "`--accept missing-offsets`");
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_recovery_of_the_log_that_lists_a_share_group_prints_its_offsets() {
+    let store = scratch_dir();
+    let settings = ["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"];
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&settings));
+    site.run("topic create tasks");
+    fill(&site, "tasks", 0..10);
+    eventually(|| site.try_run("group reset-offsets jobs --topic tasks --to-offset 4 --share --execute"));
+    move_to(&site, "__consumer_offsets", "3");
+    await_cut(&site);
+
+    restart_empty(cluster.node(3));
+    let recover = "cluster recover __consumer_offsets:0 --keep 3";
+    let preview = site.says(recover, "jobs,tasks,0,4");
+    assert!(preview.contains("--share --from-file"), "{preview}");
+    site.refuses(&format!("{recover} --execute"), "`--accept missing-offsets`");
 }
 
 #[test]

@@ -50,15 +50,15 @@ pub(crate) async fn preview_offsets<S: Site>(
     Ok(found.filter(|stored| !stored.offsets.is_empty()))
 }
 
-/// The cut's offsets that this log holds, in the topics that still exist. None lies beyond a later fork.
+/// The cut's offsets that depend on this log, in the topics that still exist. None lies beyond a later fork.
 fn offsets_in(cut: &Point, round: u64, image: &ClusterImage, log: GroupId) -> Vec<UnsetOffset> {
     let is_log = |info: Option<&PartitionInfo>| info.is_some_and(|info| info.group == log);
     let mut offsets = Vec::new();
-    let mut add = |group: &str, topic: &str, partition: i32, offset: i64| {
+    let mut add = |group: &str, is_share: bool, topic: &str, partition: i32, offset: i64| {
         let info = image.topic(topic).and_then(|topic| topic.partition(PartitionIndex(partition)));
         let fork = info.and_then(|info| info.forks.offset_after_round(round));
         let offset = fork.map_or(offset, |fork| offset.min(fork.0));
-        offsets.push(UnsetOffset { group: group.to_owned(), topic: topic.to_owned(), partition, offset });
+        offsets.push(UnsetOffset { group: group.to_owned(), is_share, topic: topic.to_owned(), partition, offset });
     };
 
     // An offset of a deleted topic would skip records of its namesake.
@@ -67,17 +67,19 @@ fn offsets_in(cut: &Point, round: u64, image: &ClusterImage, log: GroupId) -> Ve
     for (group, topics) in cut.groups.iter().filter(|(group, _)| is_log(coordinator_of(image, group))) {
         for (topic, partitions) in topics.iter().filter(|(topic, _)| names.contains(topic)) {
             for (partition, committed) in partitions {
-                add(group, topic, *partition, committed.offset);
+                add(group, false, topic, *partition, committed.offset);
             }
         }
     }
 
     for (group, topics) in cut.surroundings.iter().flat_map(|surroundings| &surroundings.share_groups) {
+        // Without its group coordinator's record, no later cut finds a share group's start offsets.
+        let is_listed_here = is_log(coordinator_of(image, group));
         for (id, partitions) in topics {
             let Some(topic) = image.topic_by_id(*id) else { continue };
             for (partition, start) in partitions {
-                if is_log(share_coordinator_of(image, group, *id, *partition)) {
-                    add(group, &topic.name, *partition, start.offset);
+                if is_listed_here || is_log(share_coordinator_of(image, group, *id, *partition)) {
+                    add(group, true, &topic.name, *partition, start.offset);
                 }
             }
         }

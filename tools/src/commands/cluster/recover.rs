@@ -22,8 +22,7 @@ use crate::failure::Failure;
 use crate::output::Table;
 
 /// The topics whose content a cut has as groups' offsets, and not as records.
-const SHARE_STATE_TOPIC: &str = "__share_group_state";
-const OFFSETS_TOPICS: [&str; 2] = ["__consumer_offsets", SHARE_STATE_TOPIC];
+const OFFSETS_TOPICS: [&str; 2] = ["__consumer_offsets", "__share_group_state"];
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").args(["partition", "metadata"])))]
@@ -222,7 +221,6 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
             table.row([one.topic.clone(), partition, node, epoch, end, state_of(replica).to_owned()]);
         }
     }
-    let are_of_share_groups = report.partitions.iter().all(|one| one.topic == SHARE_STATE_TOPIC);
     let has_no_replica = report.partitions.iter().all(is_all_lost);
     let uses_store = !arguments.without_store && report.stored.iter().any(|stored| stored.is_recoverable);
     let may_use_store = uses_store || !arguments.without_store && report.store_problem.is_some();
@@ -258,7 +256,7 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
         + &consent::render(&report.losses)
         + &what
         + &forks::text_of(report.fork.as_slice())
-        + &offsets_text(&report.unset_offsets, are_of_share_groups)
+        + &offsets_text(&report.unset_offsets)
 }
 
 fn store_text_of(report: &Report, arguments: &Arguments) -> String {
@@ -289,7 +287,13 @@ mod tests {
 
     #[test]
     fn no_offset_is_printed_for_a_partition_that_may_still_fork() {
-        let unset = |partition| UnsetOffset { group: "g".to_owned(), topic: "t".to_owned(), partition, offset: 10 };
+        let unset = |partition| UnsetOffset {
+            group: "g".to_owned(),
+            is_share: false,
+            topic: "t".to_owned(),
+            partition,
+            offset: 10,
+        };
         let leaderless = BTreeSet::from([("t".to_owned(), 1)]);
         let printed = |offsets, without_store| final_offsets(offsets, &leaderless, without_store).ok();
 

@@ -15,8 +15,6 @@ use crate::commands::link::lines;
 use crate::failure::Failure;
 use crate::output::{Table, bytes};
 
-const SETTING_OFFSETS: &str = "stop the groups' members, save the printed offsets in a file, and run \
-    `thalweg group reset-offsets GROUP… --from-file FILE --execute`";
 const AFTERWARDS: &str = "no restored record expires until `thalweg remote resume-retention`; its --dry-run shows which \
     would\n`thalweg topic describe TOPIC` shows where its history forks, for positions kept outside the cluster\n";
 
@@ -87,7 +85,8 @@ impl From {
 
         let Some(fault) = report.faults.first() else { return Ok(()) };
         let failure = Failure::new(format!("the restore is incomplete: {fault}"));
-        if report.unset_offsets.is_empty() { Err(failure) } else { Err(failure.hint(SETTING_OFFSETS)) }
+        let Some(unset) = report.unset_offsets.first() else { return Err(failure) };
+        Err(failure.hint(how_to_set(unset.is_share)))
     }
 
     fn text(&self, report: &Report) -> String {
@@ -108,23 +107,35 @@ impl From {
         text += &lines("", &report.remarks);
         text += &consent::render(&report.losses);
         text += &lines("! ", &report.faults);
-        text + &offsets_text(&report.unset_offsets, false)
+        text + &offsets_text(&report.unset_offsets)
     }
 }
 
-pub(crate) fn offsets_text(offsets: &[UnsetOffset], are_of_share_groups: bool) -> String {
-    if offsets.is_empty() {
-        return String::new();
-    }
+/// One file for the consumer groups and one for the share groups, each after its command.
+pub(crate) fn offsets_text(offsets: &[UnsetOffset]) -> String {
     let row = |unset: &UnsetOffset| Row {
         group: Some(unset.group.clone()),
         topic: unset.topic.clone(),
         partition: unset.partition,
         offset: unset.offset,
     };
-    let rows: Vec<_> = offsets.iter().map(row).collect();
-    let flag = if are_of_share_groups { " with --share" } else { "" };
-    format!("\nthese offsets are not set; {SETTING_OFFSETS}{flag}\n{}", reset_file::render(&rows))
+
+    let mut text = String::new();
+    for is_share in [false, true] {
+        let rows: Vec<_> = offsets.iter().filter(|unset| unset.is_share == is_share).map(row).collect();
+        if !rows.is_empty() {
+            text += &format!("\nthese offsets are not set; {}\n{}", how_to_set(is_share), reset_file::render(&rows));
+        }
+    }
+    text
+}
+
+fn how_to_set(is_share: bool) -> String {
+    let flag = if is_share { " --share" } else { "" };
+    format!(
+        "stop the groups' members, save the printed offsets in a file, and run \
+         `thalweg group reset-offsets GROUP…{flag} --from-file FILE --execute`"
+    )
 }
 
 pub(crate) fn cluster(global: &Global, from: &From) -> Result<(), Failure> {

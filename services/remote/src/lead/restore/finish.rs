@@ -127,7 +127,7 @@ impl<S: Site> Lead<S> {
         let refused: Vec<_> = attempts.buffer_unordered(CONCURRENCY).try_collect().await?;
         for (reset, why) in refused.into_iter().flatten() {
             let offsets = reset.topics.into_iter().map(|topic| (topic.name, topic.offsets)).collect();
-            left_out.add_group(&reset.group, offsets, &why);
+            left_out.add_group(&reset.group, reset.is_share, offsets, &why);
         }
         Ok(())
     }

@@ -27,7 +27,7 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
         return remarks;
     };
     let groups = surroundings.share_groups.keys().collect();
-    remarks.extend(naming("share groups that begin at their start offsets again", groups));
+    remarks.extend(naming("share groups whose acknowledgements after their start offsets are left out", groups));
     if is_cluster {
         remarks.extend(naming("links that must be created again", surroundings.links.iter().collect()));
         for (name, nodes) in &surroundings.passwords {

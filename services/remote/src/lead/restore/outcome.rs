@@ -16,6 +16,7 @@ pub(super) struct LeftOut {
 
 struct RefusedOffsets {
     loss: Loss,
+    is_share: bool,
     offsets: TopicOffsets,
 }
 
@@ -24,8 +25,8 @@ impl LeftOut {
         Self { topics, groups: BTreeMap::new() }
     }
 
-    pub(super) fn add_group(&mut self, group: &str, offsets: TopicOffsets, reason: &str) {
-        self.groups.insert(group.to_owned(), RefusedOffsets { loss: unset_offsets(group, reason), offsets });
+    pub(super) fn add_group(&mut self, group: &str, is_share: bool, offsets: TopicOffsets, reason: &str) {
+        self.groups.insert(group.to_owned(), RefusedOffsets { loss: unset_offsets(group, reason), is_share, offsets });
     }
 
     /// The log has every offset, because a change of the controller's leader loses the report.
@@ -37,7 +38,12 @@ impl LeftOut {
             for (topic, partitions) in &refused.offsets {
                 let rows = partitions.iter().map(|(partition, at)| format!("{topic},{partition},{}", at.offset));
                 let offsets = rows.collect::<Vec<_>>().join(" ");
-                tracing::warn!(?group, offsets, "a restore could not set the offsets of a group");
+                tracing::warn!(
+                    ?group,
+                    is_share = refused.is_share,
+                    offsets,
+                    "a restore could not set the offsets of a group"
+                );
             }
         }
     }
@@ -48,7 +54,7 @@ impl LeftOut {
         report.faults.extend(self.topics.iter().map(|fault| format!("{fault}; {hint}")));
 
         let planned: BTreeSet<_> = report.losses.iter().map(|loss| loss.subject.clone()).collect();
-        for (group, RefusedOffsets { loss, offsets }) in self.groups {
+        for (group, RefusedOffsets { loss, is_share, offsets }) in self.groups {
             if !consent.accepts(LossKind::MissingOffsets) {
                 report.faults.push(loss.to_string());
             }
@@ -58,6 +64,7 @@ impl LeftOut {
             for (topic, partitions) in offsets {
                 report.unset_offsets.extend(partitions.into_iter().map(|(partition, committed)| UnsetOffset {
                     group: group.clone(),
+                    is_share,
                     topic: topic.clone(),
                     partition,
                     offset: committed.offset,
@@ -77,7 +84,7 @@ mod tests {
         let committed = GroupOffset { offset: 4, metadata: String::new(), has_epoch: false };
         let partitions = (0..300).map(|partition| (partition, committed.clone())).collect();
         let mut left_out = LeftOut::of_topics(Vec::new());
-        left_out.add_group("billing", [("orders".to_owned(), partitions)].into(), "it has members");
+        left_out.add_group("billing", false, [("orders".to_owned(), partitions)].into(), "it has members");
 
         let mut report = Report::default();
         left_out.add_to(&mut report, consent);
