@@ -5,6 +5,7 @@ mod buckets;
 mod collection;
 mod cuts;
 mod faults;
+mod given_up;
 mod kafka;
 mod mistakes;
 mod pages;

@@ -93,7 +93,7 @@ impl Store {
     /// Copies a log's committed local batches from `from` on into the quarantine, before another log replaces it.
     ///
     /// # Errors
-    /// When the disk fails or is full. Damage only ends the copy.
+    /// When the disk fails or is full.
     pub async fn quarantine_tail(&self, log: &LogRef, mut from: KafkaOffset) -> Result<(), StorageError> {
         let end = log.borrow().committed_offset();
         let descriptor = Rc::clone(log.borrow().descriptor());
@@ -102,18 +102,42 @@ impl Store {
         }
 
         let log_dir = descriptor.dir.parent().unwrap_or(&descriptor.dir);
-        let entry = quarantine::begin_entry(self.disk(), log_dir, &descriptor).await?;
+        let mut begun = None;
         while from < end {
             let piece = match read(log, from, end, PIECE_BYTES).await {
-                Err(error) if error.is_damage() => return Ok(()),
+                Err(error) if error.is_damage() => return self.link_segments(log, log_dir, from).await,
                 found => found?.batches.concat(),
             };
             let headers: Vec<BatchHeader> = batches(&piece).map_while(Result::ok).map(|view| view.header).collect();
             let Some((first, last)) = headers.first().zip(headers.last()) else { return Ok(()) };
             from = last.next_offset();
+
+            let entry = match &begun {
+                Some(entry) => entry,
+                None => &*begun.insert(quarantine::begin_entry(self.disk(), log_dir, &descriptor).await?),
+            };
             quarantine::write(self.disk(), &entry.segment_path(first.base_offset), vec![piece.into()]).await?;
         }
         Ok(())
+    }
+
+    /// Makes an entry of the whole files from `from` on, because intact batches may follow a damaged one.
+    async fn link_segments(&self, log: &LogRef, log_dir: &Path, from: KafkaOffset) -> Result<(), StorageError> {
+        self.inner.checkpoint().await?;
+        self.complete_files(log).await?;
+
+        let descriptor = Rc::clone(log.borrow().descriptor());
+        let entry = quarantine::begin_entry(self.disk(), log_dir, &descriptor).await?;
+        let bases: Vec<_> = log.borrow().segment_sizes().map(|(base, _)| base).collect();
+        let first = bases.iter().rposition(|base| *base <= from).unwrap_or(0);
+        for base in bases.into_iter().skip(first) {
+            let path = file_path(&descriptor.dir, base, FileKind::Log);
+            match self.disk().link_if_longer(&path, &entry.segment_path(base), 0).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                linked => _ = linked.map_err(StorageError::io("link", &path))?,
+            }
+        }
+        self.sync_all_files(&entry.dir).await
     }
 
     async fn mark_and_remove(
@@ -142,13 +166,18 @@ impl Store {
     }
 
     async fn complete_and_mark(&self, log: &LogRef, dir: &Path) -> Result<(), StorageError> {
-        match flush(log, FlushMode::Shutdown).await {
-            Err(error) if error.is_damage() => self.save_memory(log).await?,
-            flushed => flushed?,
-        }
+        self.complete_files(log).await?;
         self.write_uncommitted(log).await?;
         self.sync_all_files(dir).await?;
         quarantine::write(self.disk(), &dir.join(MARK), Vec::new()).await
+    }
+
+    /// A durable checkpoint must hold the fragments.
+    async fn complete_files(&self, log: &LogRef) -> Result<(), StorageError> {
+        match flush(log, FlushMode::Shutdown).await {
+            Err(error) if error.is_damage() => self.save_memory(log).await,
+            flushed => flushed,
+        }
     }
 
     /// Makes an entry of the batches that the log's own segments cannot take.

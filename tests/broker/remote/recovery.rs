@@ -11,10 +11,10 @@ use super::*;
 use crate::cluster::moves::maintenance::ask;
 use crate::links::site::{send, transact};
 
-const PLAIN: &str = "-c cleanup.policy=delete";
+pub(super) const PLAIN: &str = "-c cleanup.policy=delete";
 const RECOVER: &str = "cluster recover archive:0 --keep 3";
 
-fn create_on(site: &Site, topic: &str, replicas: &str, settings: &str) {
+pub(super) fn create_on(site: &Site, topic: &str, replicas: &str, settings: &str) {
     site.run(&format!("topic create {topic} {settings} -c retention.ms=-1"));
     move_to(site, topic, replicas);
 }

@@ -128,9 +128,10 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
 }
 
 /// Fails unless the store has an object for each record on the replica's drive, which may be the last copy.
+/// Those after the store's end move into the quarantine.
 async fn check_replacements<S: Site>(shared: &Shared<S>, kept: &LogState, stored: &LogState) -> Result<()> {
     let mut next = kept.local_start.max(stored.start);
-    while next < kept.end {
+    while next < kept.end.min(stored.end) {
         let segment = stored_segment(shared, stored, next).await?;
         shared.bucket.index(&segment).await?;
         next = segment.next_offset;

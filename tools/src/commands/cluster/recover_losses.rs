@@ -58,7 +58,12 @@ pub(super) fn of_store(partition: &Leftover, node: i32, unused: &StoredPartition
     let kept = partition.replicas.iter().find(|replica| replica.node == node)?;
     let first_lost = kept.end_offset.unwrap_or(0).max(unused.start_offset);
     if first_lost >= unused.end_offset {
-        return None;
+        let is_later = unused.epoch > kept.epoch && unused.start_offset < unused.end_offset;
+        let detail = format!(
+            "the recovery does not take the store's records of a later leader, up to offset {}",
+            unused.end_offset
+        );
+        return is_later.then(|| Loss::new(LossKind::RemovedRecords, subject(partition), detail));
     }
 
     let detail =
@@ -181,6 +186,7 @@ mod tests {
         assert_eq!(records(of_replicas(&partition, 1, Some(&stored(12)))), Some(3));
         assert_eq!(records(of_store(&partition, 1, &stored(12))), Some(2));
         assert_eq!(of_store(&partition, 2, &stored(12)), None);
+        assert!(of_store(&partition, 2, &StoredPartition { epoch: Some(10_002), ..stored(12) }).is_some());
     }
 
     #[test]

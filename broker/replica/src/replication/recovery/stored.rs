@@ -37,16 +37,18 @@ pub(in crate::replication) async fn execute(
         Order::LookAtLeader => return leaders_state(host, group, term).await,
         Order::LookAtKept => kept_log(host, group, term)?,
         Order::Relist(stored) => {
+            let old = kept_log(host, group, term)?;
+            // The store's log start belongs to the later history.
+            quarantine(host, &old, first_given_up(host, &old).filter(|from| *from < stored.start)).await?;
+
             let log = kept_log(host, group, term)?;
             relist(host, &log, &stored);
             log
         }
         Order::Restart { stored, unfinished } => {
             let old = kept_log(host, group, term)?;
-            if let Some(from) = first_unstored(&state_of(&old), &stored) {
-                let kept = host.store().quarantine_tail(&old, from).await;
-                kept.map_err(|error| OrderError::Unavailable(error.to_string()))?;
-            }
+            let unstored = first_unstored(&state_of(&old), &stored);
+            quarantine(host, &old, unstored.into_iter().chain(first_given_up(host, &old)).min()).await?;
             restart(host, &kept_log(host, group, term)?, *stored, &unfinished)?
         }
     };
@@ -164,6 +166,19 @@ fn restart(host: &impl ReplicaHost, old: &LogRef, stored: LogState, unfinished: 
         decided.for_each(|transaction| finish(host, &log, transaction));
     }
     Ok(log)
+}
+
+async fn quarantine(host: &impl ReplicaHost, log: &LogRef, from: Option<KafkaOffset>) -> Result<()> {
+    let Some(from) = from else { return Ok(()) };
+    host.store().quarantine_tail(log, from).await.map_err(|error| OrderError::Unavailable(error.to_string()))
+}
+
+/// The first local offset that an earlier recovery has given up.
+fn first_given_up(host: &impl ReplicaHost, log: &LogRef) -> Option<KafkaOffset> {
+    let own = state_of(log);
+    let image = host.metadata();
+    let fork = image.partition_of_group(log.borrow().group())?.forks.offset_after_epoch(own.last_epoch()?)?;
+    Some(fork.max(own.local_start).max(own.start))
 }
 
 /// The first local offset at which the store has another leader's record, or none.
