@@ -20,6 +20,8 @@ pub(crate) struct View {
     pub(crate) image: Arc<ClusterImage>,
     pub(crate) link: Arc<Link>,
     pub(crate) status: LinkStatus,
+    /// The date of the source's last answer.
+    pub(crate) heard_ms: Option<i64>,
     pub(crate) now: Instant,
 }
 
@@ -62,21 +64,21 @@ impl View {
         let link = Arc::clone(current.unwrap_or(link));
 
         let cut_ms = reports.iter().filter_map(|report| report.cut_ms).max();
-        let heard_ms = reports.iter().filter_map(|report| report.heard_ms).chain(cut_ms).max();
+        let heard_ms = reports.iter().filter_map(|report| report.heard_ms).max();
         let problems: BTreeSet<&String> = reports.iter().flat_map(|report| &report.problems).collect();
         let status = LinkStatus {
             spec: link.spec.clone(),
             state: link.state,
             source_cluster: link.source_cluster.clone(),
             has_cuts: link.has_cuts,
-            silent_ms: heard_ms.map(|at_ms| age_ms(at_ms, now_ms)),
+            silent_ms: heard_ms.max(cut_ms).map(|at_ms| age_ms(at_ms, now_ms)),
             cut_age_ms: cut_ms.map(|at_ms| age_ms(at_ms, now_ms)),
             problems: problems.into_iter().take(PROBLEMS_MAX).cloned().collect(),
             mirrors,
             moved_groups: BTreeMap::new(),
             left_behind: reports.iter().flat_map(|report| report.left_behind.clone()).collect(),
         };
-        Self { image, link, status, now }
+        Self { image, link, status, heard_ms, now }
     }
 
     pub(crate) fn mirrors(&self) -> impl Iterator<Item = Seen<'_>> {

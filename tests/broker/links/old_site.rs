@@ -61,6 +61,14 @@ fn a_failback_after_a_rehearsal_rewinds_production_only_with_consent() {
 }
 
 #[test]
+fn a_source_that_takes_no_new_connections_still_serves() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    east.run("config set broker default max.connections=0");
+    west.refuses("link failover east --force", "--accept live-source");
+}
+
+#[test]
 fn a_source_that_serves_is_fenced_only_with_consent() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);

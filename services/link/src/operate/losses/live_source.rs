@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::of_topic;
 use crate::life::is_other_topic;
 use crate::life::old_site::OldSite;
-use crate::limits::LIVE_SOURCE_PATIENCE;
+use crate::limits::{FETCH_WAIT, LIVE_SOURCE_PATIENCE};
 use crate::status::View;
 use crate::{Result, Site, SourceCluster, remote};
 
@@ -68,6 +68,7 @@ pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, leaving
         (None, Some(error)) => error.to_string(),
         (None, None) if has_answered.get() => "a broker answers, but is cut off from its controller".to_owned(),
         (None, None) if has_timed_out && has_just_answered(site, link).await => "it is slow".to_owned(),
+        (None, None) if is_still_heard(site, link).await => "it takes no new connections".to_owned(),
         (None, None) => return LiveSource::default(),
     };
     let detail = format!("it may serve, and does not tell: {reason}; {WAYS_OUT}");
@@ -78,6 +79,19 @@ pub(in crate::operate) async fn find(site: &impl Site, link: &Arc<Link>, leaving
 async fn has_just_answered(site: &impl Site, link: &Arc<Link>) -> bool {
     let silent_ms = View::observe(site, link).await.status.silent_ms;
     silent_ms.is_some_and(|silent_ms| u128::from(silent_ms) < LIVE_SOURCE_PATIENCE.as_millis())
+}
+
+/// Whether the link's own connections go on getting answers, unlike those to a source that has just died.
+async fn is_still_heard(site: &impl Site, link: &Arc<Link>) -> bool {
+    if !has_just_answered(site, link).await {
+        return false;
+    }
+
+    // The last answers of a dead source may still be on their way.
+    site.sleep(FETCH_WAIT).await;
+    let before = View::observe(site, link).await.heard_ms;
+    site.sleep(4 * FETCH_WAIT).await;
+    View::observe(site, link).await.heard_ms > before
 }
 
 /// One broker's word.
