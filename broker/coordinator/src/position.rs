@@ -139,9 +139,13 @@ impl Writer {
         matches!(self, Self::Client { copy, .. } if copy == mirror.began)
     }
 
-    /// Whether a client has committed the position in an earlier copy, and the link has not replaced it since.
+    /// Whether a client has committed the position before this copy, and the link has not replaced it since.
     pub fn is_handed_back(self, mirror: &Mirror) -> bool {
-        matches!(self, Self::Client { copy, .. } if copy != mirror.began)
+        match self {
+            Self::Unknown => mirror.hands_back_unmarked,
+            Self::Link => false,
+            Self::Client { copy, .. } => copy != mirror.began,
+        }
     }
 
     /// The source's position when the group moved here, if it had one.

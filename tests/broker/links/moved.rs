@@ -122,6 +122,20 @@ fn a_position_that_the_source_lacks_is_removed_when_it_is_handed_back() {
 }
 
 #[test]
+fn a_failback_removes_the_old_sites_positions_that_the_active_site_lacks() {
+    let ((_east, east), (_west, west)) = (one_with(options()), one_with(options()));
+    mirrored(&east, &west);
+    east.commit("billing", "orders", 1);
+    becomes(Some(1), || west.committed("billing", "orders"));
+    west.run("link failover east --accept live-source");
+
+    let groups = ["late", "billing"];
+    groups.iter().for_each(|group| east.commit(group, "orders", 5));
+    west.run("link failback east");
+    becomes([None, Some(1)], || groups.map(|group| east.committed(group, "orders")));
+}
+
+#[test]
 fn a_rehearsals_positions_end_with_it_also_if_the_source_is_lost_at_once() {
     let ((mut source, east), (_west, west)) = (one_with(options()), one_with(options()));
     mirrored(&east, &west);

@@ -62,7 +62,7 @@ impl ShareStateShard {
         }
     }
 
-    /// The durable positions in these topics whose clients' marks are listed. `None` unless the shard is serving.
+    /// The durable positions in these topics whose writers are listed. `None` unless the shard is serving.
     pub fn moved_positions(
         &self,
         image: &ClusterImage,
@@ -70,8 +70,14 @@ impl ShareStateShard {
         is_listed: fn(Writer, &Mirror) -> bool,
     ) -> Option<Vec<MovedPosition>> {
         self.check_serving().ok()?;
+        let may_be_listed = |state: &State| match state.writer {
+            Writer::Unknown => state.kept.start_offset != UNINITIALIZED,
+            Writer::Link => false,
+            Writer::Client { .. } => true,
+        };
+
         let mut moved = Vec::new();
-        for (key, state) in self.durable.iter().filter(|(_, state)| matches!(state.writer, Writer::Client { .. })) {
+        for (key, state) in self.durable.iter().filter(|(_, state)| may_be_listed(state)) {
             let Some(topic) = image.topic_by_id(key.topic).filter(|topic| is_topic(&topic.name)) else { continue };
             if topic.mirror.as_deref().is_some_and(|mirror| is_listed(state.writer, mirror)) {
                 moved.push(MovedPosition {

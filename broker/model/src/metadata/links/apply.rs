@@ -247,6 +247,7 @@ impl ClusterImage {
                 began_ms,
                 source_fence: None,
                 undoes_switch,
+                hands_back_unmarked: has_writers && is_returning && !undoes_switch,
                 keeps_transactions: false,
             }));
         };

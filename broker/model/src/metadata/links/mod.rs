@@ -86,6 +86,9 @@ pub struct Mirror {
     /// This copy undoes a switch to this cluster, so its source lacks the positions that were committed here.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undoes_switch: bool,
+    /// This copy has handed back the positions that were committed before the topic ever was a mirror.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hands_back_unmarked: bool,
     /// For [`Stage::Draining`]: the operator has not accepted that open transactions are aborted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_transactions: bool,
