@@ -8,6 +8,9 @@ use crate::error::misfit;
 use crate::wire::Framed;
 use crate::{Parsed, Result, Schema};
 
+/// A name's struct, and the allocator's rounding.
+const NAME_OVERHEAD_BYTES: usize = 64;
+
 #[derive(Serialize, Deserialize)]
 pub struct RecordNames(Names);
 
@@ -43,7 +46,21 @@ impl Schema {
     }
 }
 
+impl Nested {
+    fn size_bytes(&self) -> usize {
+        NAME_OVERHEAD_BYTES + self.name.len() + self.inner.iter().map(Self::size_bytes).sum::<usize>()
+    }
+}
+
 impl RecordNames {
+    /// An estimate of their memory.
+    pub fn size_bytes(&self) -> usize {
+        match &self.0 {
+            Names::One(name) => NAME_OVERHEAD_BYTES + name.as_deref().map_or(0, str::len),
+            Names::Package(package) => package.size_bytes(),
+        }
+    }
+
     /// The name that the subject strategies use: Avro's and Protobuf's full name, or JSON Schema's title.
     pub fn of(&self, framed: &Framed<'_>) -> Result<Option<Cow<'_, str>>> {
         let mut scope = match &self.0 {

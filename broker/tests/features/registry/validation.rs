@@ -100,7 +100,8 @@ fn a_protobuf_message_has_the_subject_of_its_own_name() {
         json!({ "schemaType": "PROTOBUF", "schema": "syntax = \"proto3\"; package p; message A {} message B {}" });
     let id = register(&broker, "t-p.B", &schema);
     let (first, second) = (framed(id, &[0]), framed(id, &[2, 2]));
-    assert_eq!(topic.send(batch(&[&second, &first, &second], &[], Compression::None)).len(), 1);
+    let refusal = format!("the value: schema id {id} is not registered under the subject of its record name");
+    assert_eq!(topic.send(batch(&[&second, &first, &second], &[], Compression::None)), [(1, refusal)]);
     assert!(topic.takes(&second) && !topic.takes(&framed(id, &[2, 8])) && !topic.takes(&framed(id, &[])));
 }
 

@@ -87,7 +87,9 @@ pub(super) fn set_config(call: &mut Call<'_>) -> Result<Response> {
     // A hidden alias that is sent again needs the right too, or the answer would confirm a guess.
     let is_kept = |alias: &String| Some(alias) == old_alias && !(sends_alias && call.hides_alias(&scope, alias));
     if let Some(alias) = config.alias.as_ref().filter(|alias| !alias.is_empty() && !is_kept(alias)) {
-        call.require(Operation::AlterConfigs, &scope.sibling(alias))?;
+        let target = scope.sibling(alias);
+        target.check()?;
+        call.require(Operation::AlterConfigs, &target)?;
     }
     call.require_writable(&scope)?;
     let mut members = members_of(&config);

@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use thalweg_decoder::Serial;
-use thalweg_schema::{Format, RecordNames};
+use thalweg_schema::Format;
 use uuid::Uuid;
 
-use super::{Contract, lenient};
+use super::{Contract, KeptNames, lenient};
 
 /// The content of an id. All versions with that id share it.
 pub(crate) struct Definition {
@@ -19,7 +19,7 @@ pub(crate) struct Definition {
     pub(crate) guid: Uuid,
     pub(crate) serial: Serial,
     /// Set for the first record whose subject depends on them.
-    pub(crate) record_names: OnceLock<Box<RecordNames>>,
+    pub(crate) record_names: OnceLock<Box<KeptNames>>,
     /// See [`Fingerprint`](crate::jobs::Fingerprint). `None` if the text does not parse.
     pub(crate) fingerprint: OnceLock<Option<[u8; 16]>>,
 }

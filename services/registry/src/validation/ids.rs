@@ -1,5 +1,7 @@
 //! Checks that a record's ids belong to its subjects. It reads no payload, so a reactor can run it.
 
+use std::cell::Cell;
+
 use thalweg_decoder::{Failure, Pool, Source};
 use thalweg_model::config::{SchemaRule, SchemaRules, SubjectStrategy};
 use thalweg_protocol::records::RecordRef;
@@ -8,11 +10,13 @@ use thalweg_schema::{Format, RecordNames};
 
 use crate::jobs::NameRecords;
 use crate::limits::COMPARED_BYTES_MAX;
-use crate::model::{Definition, State, Subject};
+use crate::model::{Definition, KeptNames, State, Subject};
 use crate::sources;
 
 /// The admitted schemas that a batch keeps, for records that return to them.
 const EARLIER_MAX: usize = 64;
+/// The times that a batch may ask a decoder for record names which the budget has no room for.
+const UNKEPT_NAMES_MAX: usize = 2 * EARLIER_MAX;
 
 #[derive(thiserror::Error, Debug)]
 pub(super) enum Objection {
@@ -65,7 +69,7 @@ impl<'a> Check<'a> {
     pub(super) fn new(state: &'a State, decoders: Option<&'a Pool>, topic: &'a str, rules: SchemaRules) -> Self {
         let of = |side, rule| SideCheck { side, rule, last: None, earlier: Vec::new(), names_bytes: 0, settled: None };
         Self {
-            finder: Finder { state, decoders, topic },
+            finder: Finder { state, decoders, topic, unkept_names: Cell::new(0) },
             key: rules.key.map(|rule| of(Side::Key, rule)),
             value: rules.value.map(|rule| of(Side::Value, rule)),
         }
@@ -150,6 +154,7 @@ struct Finder<'a> {
     state: &'a State,
     decoders: Option<&'a Pool>,
     topic: &'a str,
+    unkept_names: Cell<usize>,
 }
 
 impl Finder<'_> {
@@ -170,18 +175,20 @@ impl Finder<'_> {
         };
         let definition = &*version.definition;
 
-        let record_name = || {
-            let name = self.record_names(owner, definition)?.of(framed).map_err(invalid)?;
-            name.ok_or_else(|| invalid(format_args!("schema {key} has no record name")))
-        };
-        let subject = match rule.strategy {
+        let record_name = || self.record_name(owner, definition, framed);
+        let name = match rule.strategy {
             SubjectStrategy::TopicName => [topic, "-", side.name()].concat(),
-            SubjectStrategy::RecordName => record_name()?.into_owned(),
+            SubjectStrategy::RecordName => record_name()?,
             SubjectStrategy::TopicRecordName => format!("{topic}-{}", record_name()?),
         };
-        let subject = state.unaliased(&Subject::new(&subject));
+        let subject = state.unaliased(&Subject::new(&name));
         if !subject.is_in_default_context() || !ids().any(|id| state.uses_in(&subject, id).next().is_some()) {
-            return Err(Objection::Unregistered(format!("schema {key} is not registered under subject {subject}")));
+            // The producer may have no right to know an alias's target, or the record name of another team's schema.
+            let told = match rule.strategy {
+                SubjectStrategy::TopicName => format!("subject {name}"),
+                _ => "the subject of its record name".to_owned(),
+            };
+            return Err(Objection::Unregistered(format!("schema {key} is not registered under {told}")));
         }
 
         let names_message = definition.format == Format::Protobuf && rule.strategy != SubjectStrategy::TopicName;
@@ -191,13 +198,27 @@ impl Finder<'_> {
         Ok(Admitted { key, message, schema })
     }
 
-    fn record_names<'d>(&self, owner: &Subject, definition: &'d Definition) -> Result<&'d RecordNames, Objection> {
-        if let Some(known) = definition.record_names.get() {
-            return Ok(known);
+    fn record_name(&self, owner: &Subject, definition: &Definition, framed: &Framed<'_>) -> Result<String, Objection> {
+        let name_among = |names: &RecordNames| {
+            let name = names.of(framed).map_err(invalid)?.map(String::from);
+            name.ok_or_else(|| invalid(format_args!("schema {} has no record name", framed.key)))
+        };
+        if let Some(kept) = definition.record_names.get() {
+            return name_among(kept.names());
         }
+
         let decoders = self.decoders.ok_or(Objection::NeedsDecoder)?;
+        if self.unkept_names.get() >= UNKEPT_NAMES_MAX {
+            return Err(invalid("the batch changes too often between record names; send smaller batches"));
+        }
         let job = NameRecords(sources::stored(self.state, owner, definition).map_err(invalid)?);
         let names = decoders.run(&job, &[], &[])?.map_err(invalid)?;
-        Ok(definition.record_names.get_or_init(|| Box::new(names)))
+        let name = name_among(&names);
+
+        match KeptNames::new(names) {
+            Some(kept) => _ = definition.record_names.set(Box::new(kept)),
+            None => self.unkept_names.update(|count| count + 1),
+        }
+        name
     }
 }
