@@ -154,6 +154,9 @@ pub struct SharedTopic {
     /// Its settings at the switch. Only later changes travel back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<BTreeMap<String, String>>,
+    /// A failover has ended its copy at a cut, which had the positions of all the link's groups.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_at_cut: bool,
 }
 
 /// An earlier release ignores unknown fields, so a request with another effect is a variant of its own.

@@ -16,6 +16,9 @@ use super::shard::GroupShard;
 use super::{ErrorCode, record_codec};
 use crate::{LoadError, Position, ResetRule, Verdict, Writer};
 
+/// An unchanged copy is stored again this often, because it must not expire soon after a switch has ended the copying.
+const RENEWALS_PER_RETENTION: i64 = 100;
+
 /// Calls `each` with the group of every offset in a transactional batch of `__consumer_offsets`.
 pub fn each_staged(batch: &BatchView<'_>, each: &mut dyn FnMut(&str)) -> Result<(), LoadError> {
     if !batch.header.attributes.is_transactional() {
@@ -115,18 +118,25 @@ impl GroupShard {
                 _ => reset.rule.judge(mirror, present.map(CommittedOffset::position), at.offset),
             };
 
+            let is_changing = group.is_some_and(|group| group.is_changing(&name, *partition));
+            let is_renewed = |present: &CommittedOffset| {
+                let age_ms = wanted.committed_at.0.saturating_sub(present.committed_at.0);
+                let is_due = age_ms > self.cx.config.offsets_retention_ms / RENEWALS_PER_RETENTION;
+                reset.rule == ResetRule::Renewing || is_due && no_readers.is_ok() && !is_changing
+            };
+
             let value = match (verdict, present) {
                 (Verdict::Keep, _) => continue,
                 (Verdict::Mark(writer), Some(present)) => {
                     CommittedOffset { committed_at: wanted.committed_at, ..present.clone() }.written_by(writer)
                 }
-                (_, Some(present)) if reset.rule != ResetRule::Renewing && present.is_like(&wanted) => continue,
+                (_, Some(present)) if present.is_like(&wanted) && !is_renewed(present) => continue,
                 _ => wanted,
             };
 
             if no_readers.is_err() {
                 outcome = no_readers;
-            } else if group.is_some_and(|group| group.is_changing(&name, *partition)) {
+            } else if is_changing {
                 outcome = outcome.and(Err(ErrorCode::UnstableOffsetCommit));
             } else {
                 let key = OffsetKey { group: own(&reset.group), topic: name.clone(), partition: *partition };

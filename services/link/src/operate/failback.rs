@@ -7,7 +7,9 @@ use thalweg_messages::link::{
     Stage,
 };
 use thalweg_messages::loss::{Consent, LossKind, Losses};
-use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, SourceFence, Topic, is_mirrorable};
+use thalweg_model::metadata::{
+    ClusterImage, ClusterLevel, Link, LinkChange, Mirror, SourceFence, Topic, is_mirrorable,
+};
 use thalweg_model::selection::Selection;
 
 use super::announce::announce;
@@ -142,6 +144,7 @@ fn shared_topics(image: &ClusterImage, link: &Link) -> Result<Vec<SharedTopic>, 
         ends: mirror.partitions.iter().map(|partition| partition.end).collect(),
         generation: topic.succession.generation,
         settings: mirror.promoted_with.clone(),
+        ends_at_cut: mirror.has_cuts && topic.is_failed_over(),
     });
     Ok(topics.collect())
 }
@@ -180,6 +183,7 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
             generation: shared.generation,
             copy_ends,
             known_settings: shared.settings.clone(),
+            hands_back_unmarked: shared.ends_at_cut && image.level >= ClusterLevel::SAFEGUARDS,
         });
     }
     let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;

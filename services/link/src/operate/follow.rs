@@ -218,6 +218,7 @@ impl<'a> Search<'a> {
                 generation: role.map(|role| role.generation).unwrap_or_default(),
                 copy_ends: copy_ends(local, role).or_else(|| self.known_forks(own_mirror?)),
                 known_settings: own_mirror.and_then(|mirror| mirror.settings.clone()),
+                hands_back_unmarked: false,
             });
         }
         Ok(candidates)

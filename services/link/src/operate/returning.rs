@@ -30,6 +30,8 @@ pub(super) struct Candidate<'a> {
     pub(super) copy_ends: Option<Vec<End>>,
     /// The source's settings that do not replace this cluster's.
     pub(super) known_settings: Option<BTreeMap<String, String>>,
+    /// A position that the source lacks was committed here after the switch, perhaps with results that are set aside.
+    pub(super) hands_back_unmarked: bool,
 }
 
 #[derive(Default)]
@@ -154,6 +156,7 @@ fn mirror_of(candidate: &Candidate<'_>, source: &metadata::Topic, partings: &[Pa
         is_returning: true,
         generation: candidate.generation,
         known_settings: candidate.known_settings.clone(),
+        hands_back_unmarked: candidate.hands_back_unmarked,
         ..NewMirror::default()
     };
 

@@ -220,7 +220,7 @@ impl ClusterImage {
 
     /// Turns a topic into a mirror.
     pub(super) fn begin_mirror(&mut self, link: &Link, new: NewMirror) -> Applied {
-        let began_ms = new.began_ms;
+        let NewMirror { began_ms, hands_back_unmarked, .. } = new;
         let NewMirror { id, source_id, configs, mut partitions, is_returning, generation, known_settings, .. } = new;
         let version = self.version_for_links();
         let has_writers = self.level >= ClusterLevel::SAFEGUARDS;
@@ -247,7 +247,7 @@ impl ClusterImage {
                 began_ms,
                 source_fence: None,
                 undoes_switch,
-                hands_back_unmarked: has_writers && is_returning && !undoes_switch,
+                hands_back_unmarked: hands_back_unmarked && !undoes_switch,
                 keeps_transactions: false,
             }));
         };

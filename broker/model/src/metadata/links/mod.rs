@@ -206,6 +206,9 @@ pub struct NewMirror {
     /// Needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began_ms: Option<i64>,
+    /// See [`Mirror::hands_back_unmarked`]. Needs cluster level 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hands_back_unmarked: bool,
 }
 
 /// Topics are named by their ids. The changes after `Fence` need cluster level 6.

@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::of_topic;
 use crate::life::is_other_topic;
 use crate::life::old_site::OldSite;
-use crate::limits::{FETCH_WAIT, LIVE_SOURCE_PATIENCE};
+use crate::limits::{DISCOVERY_INTERVAL, FETCH_WAIT, LIVE_SOURCE_PATIENCE};
 use crate::status::View;
 use crate::{Result, Site, SourceCluster, remote};
 
@@ -90,8 +90,16 @@ async fn is_still_heard(site: &impl Site, link: &Arc<Link>) -> bool {
     // The last answers of a dead source may still be on their way.
     site.sleep(FETCH_WAIT).await;
     let before = View::observe(site, link).await.heard_ms;
-    site.sleep(4 * FETCH_WAIT).await;
-    View::observe(site, link).await.heard_ms > before
+
+    // A link that fetches nothing still looks for topics.
+    let deadline = site.now() + DISCOVERY_INTERVAL + 2 * FETCH_WAIT;
+    while site.now() < deadline {
+        site.sleep(FETCH_WAIT).await;
+        if View::observe(site, link).await.heard_ms > before {
+            return true;
+        }
+    }
+    false
 }
 
 /// One broker's word.
