@@ -94,9 +94,15 @@ pub(crate) async fn read_on(log: &LogRef, budget_bytes: &mut usize) -> Result<()
         let known_bytes = log.borrow().segment_at(base).map(|segment| segment.content.size_bytes);
         if base <= log.borrow().next_offset() {
             let mut reader = BatchReader::open(disk.as_ref(), &path, known_bytes.unwrap_or(0)).await?;
-            if let Some(refused) = adopt_from(log, &mut reader, Term::ZERO, budget_bytes).await? {
-                rest.copy(refused, &mut reader).await?;
+            let mut first = adopt_from(log, &mut reader, Term::ZERO, budget_bytes).await?;
+
+            let end = log.borrow().next_offset();
+            if first.is_none() && reader.next_from(end).await?.is_some() {
+                // A batch is damaged, or a forgotten compaction has moved later ones before the known size.
+                reader = BatchReader::open(disk.as_ref(), &path, 0).await?;
+                first = reader.next_from(end).await?;
             }
+            rest.copy(first, &mut reader, end).await?;
         } else {
             assert!(known_bytes.is_none(), "{} starts after the end of its log", path.display());
             quarantine::move_durably(disk.as_ref(), &path, &rest.path_of(base).await?).await?;
@@ -122,16 +128,21 @@ impl Rest<'_> {
         Ok(self.entry.insert(entry).segment_path(base))
     }
 
-    /// Copies `first`, and the batches after it.
-    async fn copy(&mut self, first: (BatchHeader, Bytes), reader: &mut BatchReader) -> Result<(), StorageError> {
-        let mut next = Some(first);
+    /// Copies `first`, and the intact batches after it. `end` is the log's.
+    async fn copy(
+        &mut self,
+        first: Option<(BatchHeader, Bytes)>,
+        reader: &mut BatchReader,
+        end: KafkaOffset,
+    ) -> Result<(), StorageError> {
+        let mut next = first;
         while let Some((header, _)) = next {
             let mut piece = Vec::new();
             let mut piece_bytes = 0;
             while let Some((_, batch)) = next.take_if(|_| piece_bytes < PIECE_BYTES) {
                 piece_bytes += batch.len();
                 piece.push(batch);
-                next = reader.next().await?;
+                next = reader.next_from(end).await?;
             }
             quarantine::write(self.disk, &self.path_of(header.base_offset).await?, piece).await?;
         }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use thalweg_protocol::records::{BatchHeader, BatchView};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
@@ -15,6 +15,8 @@ use crate::log::{FileKind, file_path};
 const READ_BYTES: usize = 256 << 10;
 /// A greater length counts as damage. Requests have at most 100 MiB by default.
 const BATCH_MAX_BYTES: usize = 128 << 20;
+/// A segment's index has relative offsets of 32 bits.
+const OFFSETS_PER_SEGMENT_MAX: i64 = 1 << 32;
 /// An entry of an offset index: a relative offset and a position.
 const INDEX_ENTRY_BYTES: usize = 8;
 /// The search for the last batch starts this many entries early, because an index may be ahead of its segment.
@@ -118,6 +120,29 @@ impl BatchReader {
             return Ok(None);
         }
         Ok(Some((header, self.unread.split_to(header.size_bytes()).freeze())))
+    }
+
+    /// Like [`Self::next`], but passes over damage, and over the batches before `from`.
+    pub(crate) async fn next_from(&mut self, from: KafkaOffset) -> Result<Option<(BatchHeader, Bytes)>, StorageError> {
+        // The bound spares most other bytes that look like a header their checksum.
+        let offsets = from..from.plus(OFFSETS_PER_SEGMENT_MAX);
+        let is_wanted = |bytes: &[u8]| BatchHeader::parse(bytes).is_ok_and(|it| offsets.contains(&it.base_offset));
+        loop {
+            self.fill(BatchHeader::LEN).await?;
+            if self.unread.len() < BatchHeader::LEN {
+                return Ok(None);
+            }
+
+            let Some(start) = self.unread.windows(BatchHeader::LEN).position(is_wanted) else {
+                self.unread.advance(self.unread.len() + 1 - BatchHeader::LEN);
+                continue;
+            };
+            self.unread.advance(start);
+            match self.next().await? {
+                Some(found) => return Ok(Some(found)),
+                None => self.unread.advance(1),
+            }
+        }
     }
 
     /// Whether the file has nothing more, apart from zeros.

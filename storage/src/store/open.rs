@@ -297,6 +297,11 @@ impl Replay {
         }
     }
 
+    /// Whether the group's next entry would be passed over, for lack of a valid log.
+    pub(super) fn lacks_log(&self, group: GroupId) -> bool {
+        !self.logs.contains_key(&group) || self.failed.contains_key(&group)
+    }
+
     fn try_apply(&mut self, record: WalRecord) -> Result<(), String> {
         match record {
             WalRecord::Create { group, descriptor } => self.create(group, descriptor),

@@ -234,13 +234,18 @@ pub(super) async fn replay_core(
     let mut has_all_records = applied == Applied::All;
     if applied != Applied::Nothing {
         let mut apply = |_, record: WalRecord| {
-            use WalRecord::{Cleared, Create, Remove};
+            use WalRecord::{Cleared, Create, Entry, Remove};
+            // Such a log began in the lost checkpoint.
+            if core.finding.is_some() && matches!(record, Entry { .. }) && replay.lacks_log(record.group()) {
+                has_all_records = false;
+            }
             if applied == Applied::All || matches!(record, Create { .. } | Remove { .. } | Cleared { .. }) {
                 replay.apply(record);
             }
         };
         let names = names_in(disk.as_ref(), &config.wal.dir).await?;
-        match WalFiles::open(disk.as_ref(), &config.wal.dir, &names).await?.read(from, &mut apply).await {
+        let outcome = WalFiles::open(disk.as_ref(), &config.wal.dir, &names).await?.read(from, &mut apply).await;
+        match outcome {
             Err(error) if is_tolerated(&error) => has_all_records = false,
             read => read?,
         }
