@@ -33,13 +33,14 @@ pub async fn survey(cluster: &impl Cluster, nodes: &[i32], step: CutStep) -> Sur
     all
 }
 
-/// Like [`survey`], but a node with earlier topics than the image counts as silent. Its drive may hang, and it then
+/// Like [`survey`], but a node with earlier topics or forks than the image counts as silent. Its drive may hang, and it then
 /// applies no change of the metadata for a long time.
 pub async fn ask(cluster: &impl Cluster, image: &ClusterImage, nodes: &[i32], step: CutStep) -> Findings {
     let mut findings = Findings::default();
     for (node, answer) in nodes.iter().zip(answers(cluster, nodes, step).await) {
         if let Some(answer) = answer
             && answer.topics_versions.iter().all(|version| *version >= image.topics_version)
+            && answer.versions.iter().all(|version| *version >= image.last_fork().0)
         {
             findings.add(*node, answer);
         }

@@ -206,6 +206,9 @@ pub struct Quorum {
 pub struct Survey {
     /// The version of the metadata at which topics last changed, on each core.
     pub topics_versions: Vec<u64>,
+    /// The version of the metadata on each core. Release 0.4.0 gives none.
+    #[serde(default)]
+    pub versions: Vec<u64>,
     /// The Raft term of each replica that the step concerns.
     pub terms: Vec<(u64, u64)>,
     /// The partitions for which this node has done the step as their leader, with its term.
@@ -261,6 +264,7 @@ pub struct Survey {
 impl Survey {
     pub fn add(&mut self, other: Self) {
         self.topics_versions.extend(other.topics_versions);
+        self.versions.extend(other.versions);
         self.terms.extend(other.terms);
         self.led.extend(other.led);
         self.open.extend(other.open);

@@ -9,8 +9,8 @@ use thalweg_messages::link::GroupOffset;
 use thalweg_model::config::tables::TOPIC_SYNONYMS;
 use thalweg_model::config::{BrokerLayers, Overrides};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
-use thalweg_model::metadata::ClusterImage;
 use thalweg_model::metadata::features::SHARE_VERSION;
+use thalweg_model::metadata::{ClusterImage, ForkNumber};
 use thalweg_protocol::PartitionIndex;
 use thalweg_service::cluster::{Cluster, TopicOffsets};
 use thalweg_service::tasks::unless;
@@ -99,6 +99,16 @@ impl Surroundings {
 
         // A group that has moved between two nodes may be in the answer of neither.
         is_complete && leaders == coordinators(&cluster.image())
+    }
+
+    /// Lowers the start offsets to the forks after the one that was the last when they were read.
+    pub(crate) fn follow_forks(&mut self, image: &ClusterImage, known: ForkNumber) {
+        for forked in image.forks_after(known) {
+            let of_topic = self.share_groups.values_mut().filter_map(|topics| topics.get_mut(&forked.topic.id));
+            for start in of_topic.filter_map(|starts| starts.get_mut(&forked.index.0)) {
+                start.offset = start.offset.min(forked.offset.0);
+            }
+        }
     }
 
     /// `highest` gives the offset of a partition's forks since then, and `None` if the partition is gone.

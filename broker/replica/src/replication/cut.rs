@@ -44,7 +44,8 @@ pub trait CutHost: ReplicaHost + ShardHost<TransactionShard> + ShardHost<GroupSh
 
 pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
     let image = host.metadata();
-    let mut survey = Survey { topics_versions: vec![image.topics_version], ..Survey::default() };
+    let mut survey =
+        Survey { topics_versions: vec![image.topics_version], versions: vec![image.version], ..Survey::default() };
     let here = |topic: &str| replicas_of(host, &image, topic);
     match step {
         CutStep::HoldLeniently { id, commits } => hold(host, &image, *id, commits.as_ref(), &mut survey).await,

@@ -130,9 +130,11 @@ impl<S: Site> Round<'_, S> {
     async fn run(&self) -> Result<Point> {
         let site = &*self.lead.shared.site;
         let lineage = Lineage::of(&site.image());
-        let surroundings = Some(self.surroundings().await);
+        let known_fork = site.image().last_fork();
+        let mut surroundings = self.surroundings().await;
 
         let draft = self.best_draft().await?;
+        surroundings.follow_forks(&site.image(), known_fork);
         self.lead.troubled.replace(draft.troubles.keys().copied().collect());
 
         let mut plain = BTreeSet::new();
@@ -145,7 +147,7 @@ impl<S: Site> Round<'_, S> {
 
         let commits = commits::of_whole_topics(&draft);
         let point = content::assemble(draft, &plain);
-        Ok(Point { cluster: site.cluster_id(), lineage, surroundings, commits, ..point })
+        Ok(Point { cluster: site.cluster_id(), lineage, surroundings: Some(surroundings), commits, ..point })
     }
 
     /// Share groups are read before the ends, like other groups.
