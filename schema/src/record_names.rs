@@ -8,6 +8,8 @@ use crate::error::misfit;
 use crate::wire::Framed;
 use crate::{Parsed, Result, Schema};
 
+/// A longer title cannot be a subject.
+const TITLE_BYTES_MAX: usize = 1024;
 /// A name's struct, and the allocator's rounding.
 const NAME_OVERHEAD_BYTES: usize = 64;
 
@@ -32,7 +34,9 @@ impl Schema {
         RecordNames(match &self.parsed {
             Parsed::Avro(avro) => Names::One(avro.record_name().map(Box::from)),
             Parsed::Protobuf(protobuf) => Names::Package(protobuf.message_names()),
-            Parsed::Json(schema) => Names::One(schema.title().map(Box::from)),
+            Parsed::Json(schema) => {
+                Names::One(schema.title().filter(|title| title.len() <= TITLE_BYTES_MAX).map(Box::from))
+            }
         })
     }
 

@@ -4,11 +4,12 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use thalweg_decoder::child::Handler;
 use thalweg_decoder::{Job, Serial, Shelf, Source};
+use thalweg_protocol::shorten;
 use thalweg_schema::limits::Steps;
 use thalweg_schema::wire::{Framed, SchemaKey};
 use thalweg_schema::{Error, Format, Policy, RecordNames, Result, Rigor, Roles, Schema};
 
-use crate::limits::REASONS_MAX;
+use crate::limits::{REASON_BYTES_MAX, REASONS_MAX};
 
 pub const JOBS: &[Handler] = &[
     Handler::of::<CheckPayloads>(),
@@ -167,7 +168,7 @@ impl Job for CheckPayloads {
                 bytes.split_off(..payload.size_bytes).expect("the job has all payloads"),
             );
             let error = shelf.get(payload.schema).and_then(|schema| schema.check_within(&framed, &mut steps)).err()?;
-            Some((index, format!("schema {}: {error}", payload.key)))
+            Some((index, format!("schema {}: {}", payload.key, shorten(&error.to_string(), REASON_BYTES_MAX))))
         });
         invalid.take(REASONS_MAX).collect()
     }

@@ -22,6 +22,8 @@ pub(crate) const PAGE_ENTRIES_MAX: usize = 1000;
 pub(crate) const JOB_BYTES_MAX: usize = 1 << 20;
 /// A refusal names this many records of a batch, or reserved fields of a schema.
 pub(crate) const REASONS_MAX: usize = 100;
+/// The reason for one refused payload.
+pub(crate) const REASON_BYTES_MAX: usize = 1024;
 /// The record names that validation keeps for all schemas. It asks a decoder for further ones in each batch.
 pub(crate) const RECORD_NAMES_BYTES_MAX: usize = 32 << 20;
 

@@ -30,9 +30,9 @@ use crate::refused::Refused;
 /// A core does so much work itself. An item takes some microseconds, like an ACL in a response or a denial.
 const ITEMS_ON_CORE_MAX: usize = 128;
 /// The price of a request's element covers a message of this size.
-const SHORT_MESSAGE_BYTES: usize = 80;
-/// The longer messages of one view. Further ones are shortened.
-const LONG_MESSAGES_BYTES: usize = 128 * 1024;
+pub(crate) const SHORT_MESSAGE_BYTES: usize = 80;
+/// The longer messages of one list. Further ones are shortened.
+pub(crate) const LONG_MESSAGES_BYTES: usize = 128 * 1024;
 
 /// The metadata, the settings and the client of a request at one moment. Any thread can use it.
 pub struct View {

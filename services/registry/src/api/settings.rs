@@ -7,7 +7,7 @@ use thalweg_model::security::acl::Operation;
 use super::lookup::too_large;
 use super::{Call, Response};
 use crate::error::{Code, Error, Result, refuse};
-use crate::limits::SCHEMA_BYTES_MAX;
+use crate::limits::{SCHEMA_BYTES_MAX, SUBJECT_BYTES_MAX};
 use crate::model::{Config, Deleted, Level, Mode, Place, Record, Subject};
 
 /// The level has one name in a PUT and its response, and another everywhere else.
@@ -87,9 +87,10 @@ pub(super) fn set_config(call: &mut Call<'_>) -> Result<Response> {
     // A hidden alias that is sent again needs the right too, or the answer would confirm a guess.
     let is_kept = |alias: &String| Some(alias) == old_alias && !(sends_alias && call.hides_alias(&scope, alias));
     if let Some(alias) = config.alias.as_ref().filter(|alias| !alias.is_empty() && !is_kept(alias)) {
-        let target = scope.sibling(alias);
-        target.check()?;
-        call.require(Operation::AlterConfigs, &target)?;
+        if alias.len() > SUBJECT_BYTES_MAX {
+            return Err(Code::InvalidSubject.because(format_args!("An alias has at most {SUBJECT_BYTES_MAX} bytes.")));
+        }
+        call.require(Operation::AlterConfigs, &scope.sibling(alias))?;
     }
     call.require_writable(&scope)?;
     let mut members = members_of(&config);

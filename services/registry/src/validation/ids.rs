@@ -35,8 +35,20 @@ fn invalid(why: impl ToString) -> Objection {
     Objection::Invalid(why.to_string())
 }
 
+/// The cause could name a subject that the producer may not see.
+fn unusable(key: SchemaKey) -> Objection {
+    invalid(format_args!("schema {key} does not parse, or its references are missing or too large"))
+}
+
 /// Takes each payload that its rule wants checked, with its schema.
-type Collect<'a> = &'a mut dyn FnMut(Side, &Framed<'_>, &Source);
+type Collect<'a> = &'a mut dyn FnMut(Side, &Framed<'_>, &Expected);
+
+/// The schema that a payload must fit.
+pub(super) struct Expected {
+    pub(super) source: Source,
+    /// Its subject belongs to the topic, so whoever may write there may read it.
+    pub(super) is_own: bool,
+}
 
 pub(super) struct Check<'a> {
     finder: Finder<'a>,
@@ -61,7 +73,7 @@ struct Admitted<'a> {
     /// The Protobuf message, if the subject depends on it.
     message: Option<MessagePath<'a>>,
     /// Set if payloads are checked.
-    schema: Option<Source>,
+    schema: Option<Expected>,
 }
 
 impl<'a> Check<'a> {
@@ -132,8 +144,12 @@ impl<'a> SideCheck<'a> {
     }
 
     fn admit(&mut self, finder: &Finder<'_>, framed: &Framed<'a>) -> Result<Admitted<'a>, Objection> {
+        // Further schemas would be looked up for each record.
+        if finder.decoders.is_none() && self.earlier.len() >= EARLIER_MAX {
+            return Err(Objection::NeedsDecoder);
+        }
         let admitted = finder.admit(framed, self.side, self.rule)?;
-        let imports = admitted.schema.iter().flat_map(|schema| &schema.imports);
+        let imports = admitted.schema.iter().flat_map(|schema| &schema.source.imports);
         self.names_bytes += imports.map(|import| size_of_val(import) + import.0.len()).sum::<usize>();
         if self.names_bytes > COMPARED_BYTES_MAX {
             return Err(invalid(
@@ -193,8 +209,9 @@ impl Finder<'_> {
 
         let names_message = definition.format == Format::Protobuf && rule.strategy != SubjectStrategy::TopicName;
         let message = if names_message { Some(framed.message().map_err(invalid)?.0) } else { None };
-        let schema =
-            rule.checks_payload.then(|| sources::stored(state, owner, definition)).transpose().map_err(invalid)?;
+        let source = rule.checks_payload.then(|| sources::stored(state, owner, definition));
+        let source = source.transpose().map_err(|_| unusable(key))?;
+        let schema = source.map(|source| Expected { source, is_own: subject.topic() == topic });
         Ok(Admitted { key, message, schema })
     }
 
@@ -211,8 +228,8 @@ impl Finder<'_> {
         if self.unkept_names.get() >= UNKEPT_NAMES_MAX {
             return Err(invalid("the batch changes too often between record names; send smaller batches"));
         }
-        let job = NameRecords(sources::stored(self.state, owner, definition).map_err(invalid)?);
-        let names = decoders.run(&job, &[], &[])?.map_err(invalid)?;
+        let job = NameRecords(sources::stored(self.state, owner, definition).map_err(|_| unusable(framed.key))?);
+        let names = decoders.run(&job, &[], &[])?.map_err(|_| unusable(framed.key))?;
         let name = name_among(&names);
 
         match KeptNames::new(names) {

@@ -10,6 +10,7 @@ mod validators;
 use std::sync::Arc;
 use std::time::Instant;
 
+use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use thalweg_decoder::Failure;
 use thalweg_messages::spared::SparedItem;
@@ -47,8 +48,10 @@ impl RegistryHook for Registry {
 
     /// `bytes_max` limits the decompressed batch. The future can be awaited on any thread.
     fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), ProduceRejection>> {
-        let task = self.runtime.spawn(Arc::clone(&self.service).validate(batch, bytes_max));
-        Box::pin(async { task.await.expect("a panic ends the process, and the runtime never stops") })
+        // Only the request pays for the batch, so the task ends with it.
+        let (task, outcome) = Arc::clone(&self.service).validate(batch, bytes_max).remote_handle();
+        self.runtime.spawn(task);
+        Box::pin(outcome)
     }
 
     fn versions_before(&self, end_offset: i64) -> LocalBoxFuture<'static, Option<Vec<SparedItem>>> {
@@ -92,10 +95,10 @@ impl Service {
         let snapshot = self.store.snapshot();
         let decoders = &self.broker.host().decoders().validation;
         let mut check = Check::new(&snapshot.state, Some(decoders), &batch.topic, batch.rules);
-        let mut payloads = Payloads::new(decoders);
+        let mut payloads = Payloads::new(decoders, self.broker.host().config().authorizer.is_some());
         let mut faults = Vec::new();
         for (index, record) in (0..).zip(RecordRefs::new(&view.header, &body)) {
-            match check.record(&record?, &mut |side, framed, source| payloads.add(index, side, framed, source)) {
+            match check.record(&record?, &mut |side, framed, schema| payloads.add(index, side, framed, schema)) {
                 Ok(()) => {}
                 Err((_, Objection::Undecided(failure))) => return Err(self.undecided(&failure)),
                 Err((side, objection)) => faults.push(Fault {

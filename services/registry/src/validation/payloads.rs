@@ -1,9 +1,10 @@
 //! Collects the payloads of a batch into jobs for a decoder.
 
 use thalweg_decoder::{Failure, Pool, Source};
-use thalweg_schema::wire::{Framed, Side};
+use thalweg_schema::wire::{Framed, SchemaKey, Side};
 
 use super::Fault;
+use super::ids::Expected;
 use crate::jobs::{CheckPayloads, Payload};
 use crate::limits::{IMPORTS_BYTES_MAX, JOB_BYTES_MAX, SCHEMA_BYTES_MAX};
 
@@ -17,12 +18,20 @@ pub(super) struct Payloads<'a> {
     bytes: Vec<u8>,
     schemas: Vec<Source>,
     schemas_bytes: usize,
-    /// The record's index and the side, for each payload.
-    places: Vec<(i32, Side)>,
+    places: Vec<Place>,
+    has_acls: bool,
+}
+
+/// The origin of one payload.
+struct Place {
+    record: i32,
+    side: Side,
+    /// Set if the producer may have no right to the schema, which a reason would quote.
+    hidden: Option<SchemaKey>,
 }
 
 impl<'a> Payloads<'a> {
-    pub(super) fn new(decoders: &'a Pool) -> Self {
+    pub(super) fn new(decoders: &'a Pool, has_acls: bool) -> Self {
         Self {
             decoders,
             job: CheckPayloads::default(),
@@ -30,10 +39,12 @@ impl<'a> Payloads<'a> {
             schemas: Vec::new(),
             schemas_bytes: 0,
             places: Vec::new(),
+            has_acls,
         }
     }
 
-    pub(super) fn add(&mut self, record: i32, side: Side, framed: &Framed<'_>, schema: &Source) {
+    pub(super) fn add(&mut self, record: i32, side: Side, framed: &Framed<'_>, expected: &Expected) {
+        let schema = &expected.source;
         if self.schemas.iter().all(|known| known.serial != schema.serial) {
             self.schemas_bytes += schema.size_bytes();
             self.schemas.push(schema.clone());
@@ -41,7 +52,7 @@ impl<'a> Payloads<'a> {
         let start = self.bytes.len();
         framed.put_body(schema.format, &mut self.bytes);
         self.job.0.push(Payload { key: framed.key, schema: schema.serial, size_bytes: self.bytes.len() - start });
-        self.places.push((record, side));
+        self.places.push(Place { record, side, hidden: (self.has_acls && !expected.is_own).then_some(framed.key) });
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -52,14 +63,16 @@ impl<'a> Payloads<'a> {
 
     /// Blocks. Afterwards it has no payloads.
     pub(super) fn check(&mut self) -> Result<Vec<Fault>, Failure> {
-        let Self { decoders, job, bytes, schemas, places, .. } = std::mem::replace(self, Self::new(self.decoders));
+        let Self { decoders, job, bytes, schemas, places, .. } =
+            std::mem::replace(self, Self::new(self.decoders, self.has_acls));
         if places.is_empty() {
             return Ok(Vec::new());
         }
 
         let fault = |(index, why): (usize, String)| {
-            let (record, side) =
+            let Place { record, side, hidden } =
                 places.get(index).ok_or_else(|| Failure::Crash(format!("it names payload {index}")))?;
+            let why = hidden.map_or(why, |key| format!("it does not fit schema {key}"));
             Ok(Fault { record: *record, why: format!("the {side}: {why}"), may_heal: false })
         };
         decoders.run(&job, &bytes, &schemas)?.into_iter().map(fault).collect()
@@ -78,11 +91,12 @@ mod tests {
     #[test]
     fn large_schemas_fill_a_job_as_large_payloads_do() {
         let decoders = Pool::in_this_process();
-        let mut payloads = Payloads::new(&decoders);
+        let mut payloads = Payloads::new(&decoders, false);
         let framed = Framed::of(&[0, 0, 0, 0, 1], None).unwrap();
         let large = || {
             let imports = vec![("n".repeat(IMPORTS_BYTES_MAX - 1).into(), "1".into())];
-            Source { serial: Serial::next(), format: Format::Avro, text: "1".into(), imports }
+            let source = Source { serial: Serial::next(), format: Format::Avro, text: "1".into(), imports };
+            Expected { source, is_own: true }
         };
 
         let first = large();
@@ -90,5 +104,18 @@ mod tests {
         assert!(!payloads.is_full());
         payloads.add(3, Side::Value, &framed, &large());
         assert!(payloads.is_full());
+    }
+
+    #[test]
+    fn with_acls_a_reason_quotes_only_the_topics_own_schema() {
+        let decoders = Pool::in_this_process();
+        let text = r#"{"type":"record","name":"R","fields":[{"name":"bonus","type":"int"}]}"#;
+        let quotes = |has_acls, is_own| {
+            let source = Source { serial: Serial::next(), format: Format::Avro, text: text.into(), imports: vec![] };
+            let mut payloads = Payloads::new(&decoders, has_acls);
+            payloads.add(0, Side::Value, &Framed::of(&[0, 0, 0, 0, 1], None).unwrap(), &Expected { source, is_own });
+            payloads.check().unwrap().pop().unwrap().why.contains("bonus")
+        };
+        assert_eq!([quotes(false, false), quotes(true, true), quotes(true, false)], [true, true, false]);
     }
 }

@@ -1,7 +1,7 @@
 //! The threads that validate batches, and the turns of topics on them.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use thalweg_service::hooks::Batch;
 use thalweg_service::workers::Workers;
@@ -13,7 +13,7 @@ pub(crate) struct Validators {
     of_payloads: Workers,
     /// A topic leaves one decoder to the others, however long its payloads take.
     turns_per_topic: usize,
-    /// Of the topics that have a batch here.
+    /// A further topic removes those without a batch here.
     turns: Mutex<HashMap<Arc<str>, Arc<Semaphore>>>,
 }
 
@@ -37,21 +37,24 @@ impl Validators {
             return self.of_ids.run(move || check(&batch)).await;
         }
 
-        let topic = Arc::clone(&batch.topic);
-        let first = || Arc::new(Semaphore::new(self.turns_per_topic));
-        let of_topic = Arc::clone(self.turns().entry(Arc::clone(&topic)).or_insert_with(first));
-        let turn = of_topic.acquire_owned().await;
-        let checked = self.of_payloads.run(move || check(&batch)).await;
-        drop(turn);
-
-        let mut turns = self.turns();
-        if turns.get(&topic).is_some_and(|of_topic| Arc::strong_count(of_topic) == 1) {
-            turns.remove(&topic);
-        }
-        checked
+        let turn = self.turns_of(&batch.topic).acquire_owned().await;
+        let work = move || {
+            let checked = check(&batch);
+            drop(turn);
+            checked
+        };
+        self.of_payloads.run(work).await
     }
 
-    fn turns(&self) -> MutexGuard<'_, HashMap<Arc<str>, Arc<Semaphore>>> {
-        self.turns.lock().unwrap_or_else(PoisonError::into_inner)
+    fn turns_of(&self, topic: &Arc<str>) -> Arc<Semaphore> {
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(of_topic) = turns.get(topic) {
+            return Arc::clone(of_topic);
+        }
+
+        turns.retain(|_, of_topic| Arc::strong_count(of_topic) > 1);
+        let of_topic = Arc::new(Semaphore::new(self.turns_per_topic));
+        turns.insert(Arc::clone(topic), Arc::clone(&of_topic));
+        of_topic
     }
 }
