@@ -89,7 +89,8 @@ pub(crate) async fn read_on(log: &LogRef, budget_bytes: &mut usize) -> Result<()
     let mut rest = Rest { disk: disk.as_ref(), descriptor: Rc::clone(&log.borrow().descriptor), entry: None };
     let dir = rest.descriptor.dir.clone();
 
-    for base in segments_from_end(disk.as_ref(), log, &dir).await {
+    let bases = segments_from_end(disk.as_ref(), log, &dir).await;
+    for (at, base) in bases.iter().copied().enumerate() {
         let path = file_path(&dir, base, FileKind::Log);
         let known_bytes = log.borrow().segment_at(base).map(|segment| segment.content.size_bytes);
         if base <= log.borrow().next_offset() {
@@ -97,7 +98,8 @@ pub(crate) async fn read_on(log: &LogRef, budget_bytes: &mut usize) -> Result<()
             let mut first = adopt_from(log, &mut reader, Term::ZERO, budget_bytes).await?;
 
             let end = log.borrow().next_offset();
-            if first.is_none() && reader.next_from(end).await?.is_some() {
+            let has_gap = bases.get(at + 1).is_some_and(|next| end < *next);
+            if first.is_none() && (has_gap || reader.next_from(end).await?.is_some()) {
                 // A batch is damaged, or a forgotten compaction has moved later ones before the known size.
                 reader = BatchReader::open(disk.as_ref(), &path, 0).await?;
                 first = reader.next_from(end).await?;

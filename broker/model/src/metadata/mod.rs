@@ -160,6 +160,12 @@ impl ClusterImage {
         self.topics.get(self.names.get(&id)?)
     }
 
+    /// Whether any partition was recovered, also one of a deleted topic.
+    pub fn has_had_recovery(&self) -> bool {
+        let mut all = self.topics.values().flat_map(|topic| &topic.partitions);
+        !self.deleted_incarnations.is_empty() || all.any(|info| info.recovery.incarnation > Incarnation::ZERO)
+    }
+
     /// Whether a recovery had given up this log before its topic was deleted.
     pub fn was_given_up(&self, group: GroupId, incarnation: Incarnation) -> bool {
         self.deleted_incarnations.get(&group).is_some_and(|last| incarnation < *last)

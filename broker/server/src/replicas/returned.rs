@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
@@ -28,7 +28,8 @@ impl Core {
         let mut before = Vec::new();
         while !dirs.is_empty() {
             thalweg_reactor::sleep(LOOK_INTERVAL).await;
-            if self.has_recovered_partition() {
+            // A recovery may have given up records that only a returned write-ahead log has.
+            if self.image().has_had_recovery() {
                 keep_returned(direct_disk(), &dirs).await?;
             }
             let lost = self.lost_here();
@@ -51,13 +52,6 @@ impl Core {
             before = stuck;
         }
         Ok(())
-    }
-
-    /// Whether a recovery may have given up records that only a returned write-ahead log has.
-    fn has_recovered_partition(&self) -> bool {
-        let image = self.image();
-        let mut all = image.topics.values().flat_map(|topic| &topic.partitions);
-        all.any(|info| info.recovery.incarnation > Incarnation::ZERO)
     }
 
     /// The groups whose replicas this node lost with a WAL and has not rebuilt yet.

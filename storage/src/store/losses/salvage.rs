@@ -264,7 +264,7 @@ async fn install(disk: &dyn Disk, core_dir: &Path, has_all_records: bool) -> Res
         for name in &names {
             let path = dir.join(name);
             if WalFiles::is_file(name) && !has_all_records {
-                let kept = path.with_extension(format!("wal.{LOST_SUFFIX}"));
+                let kept = dir.join(lost_name(name, &names));
                 tracing::warn!(file = %kept.display(), "this file may have records that cannot be replayed; see `thalweg quarantine list`");
                 disk.rename(&path, &kept).await.map_err(StorageError::io("rename", &path))?;
             } else if WalFiles::is_file(name) || WalId::parse(name).is_some() {
@@ -279,6 +279,17 @@ async fn install(disk: &dyn Disk, core_dir: &Path, has_all_records: bool) -> Res
     let salvaged = core_dir.join(SALVAGED);
     disk.rename(&salvaged, &core_dir.join(CHECKPOINT)).await.map_err(StorageError::io("rename", &salvaged))?;
     disk.sync_dir(core_dir).await.map_err(StorageError::sync(core_dir))
+}
+
+/// The files are numbered anew after each salvage, so an earlier one may have kept a namesake.
+fn lost_name(name: &Path, taken: &[PathBuf]) -> PathBuf {
+    let mut kept = name.with_added_extension(LOST_SUFFIX);
+    let mut number = 1;
+    while taken.contains(&kept) {
+        number += 1;
+        kept = name.with_extension(format!("{number}.wal.{LOST_SUFFIX}"));
+    }
+    kept
 }
 
 pub(super) fn directory_name(log: &LogRef) -> OsString {
