@@ -112,6 +112,15 @@ impl<S: Site> Shared<S> {
         Ok(None)
     }
 
+    /// For a recovery, which never chooses an earlier cut by itself.
+    pub(crate) async fn take_newest(&self, files: &mut Vec<File>) -> Result<Option<(u64, Point)>> {
+        let Some(file) = files.pop() else { return Ok(None) };
+        match self.read_point_unless_lost(&file).await? {
+            Ok(point) => Ok(Some((file.round, point))),
+            Err(Lost(error)) => Err(Error::Invalid(format!("{error}; delete it to continue from an earlier cut"))),
+        }
+    }
+
     pub(crate) async fn write_point(&self, file: &File, point: &Point) -> Result<()> {
         self.bucket.put(file, point.seal(&self.site.keys(), self.new_object(file.owner))).await
     }

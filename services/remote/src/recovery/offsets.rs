@@ -37,7 +37,7 @@ pub(crate) async fn preview_offsets<S: Site>(
     let searching = async {
         shared.bucket.check_mark(owner).await?;
         let mut files = shared.bucket.cuts_and_backups(owner).await?;
-        while let Some((round, cut)) = shared.take_newest_intact(&mut files).await? {
+        while let Some((round, cut)) = shared.take_newest(&mut files).await? {
             let end_offset = cut.coordinator_ends.get(&log.0).copied();
             if end_offset.is_some() || !is_stale(&cut) {
                 let offsets = offsets_in(&cut, round, &image, log);

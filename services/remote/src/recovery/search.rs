@@ -16,7 +16,6 @@ use thalweg_storage::object::ObjectError;
 
 use super::head::{self, ListedHead, PartitionId};
 use super::{decide, heads};
-use crate::error::Lost;
 use crate::lead::signs;
 use crate::limits::CONCURRENCY;
 use crate::node::Shared;
@@ -121,38 +120,24 @@ async fn find_in_cuts<S: Site>(
     mut wanted: Vec<(Arc<Topic>, PartitionIndex)>,
 ) -> Result<BTreeMap<PartitionId, InCut>> {
     let mut files = shared.bucket.cuts_and_backups(owner).await?;
-    let mut is_all_damaged = !files.is_empty();
     let mut found = BTreeMap::new();
     while !wanted.is_empty()
-        && let Some(file) = files.pop()
+        && let Some((round, cut)) = shared.take_newest(&mut files).await?
     {
-        let cut = match shared.read_point_unless_lost(&file).await? {
-            Ok(cut) => cut,
-            Err(Lost(error)) => {
-                tracing::warn!(%error, "an earlier cut stands in for this one");
-                continue;
-            }
-        };
-        is_all_damaged = false;
-
         for (topic, index) in std::mem::take(&mut wanted) {
             let Some(saved) = in_cut(shared, &cut, &topic, index).await? else { continue };
             let is_left_out = cut.topics.iter().any(|saved| saved.is_left_out && saved.id == Some(topic.id));
             let is_absent = saved.end == 0 && (saved.stale.is_some() || is_left_out);
-            let state = decide::without_removed(state_of(saved), forks_of(&topic, index), Vintage::Round(file.round));
+            let state = decide::without_removed(state_of(saved), forks_of(&topic, index), Vintage::Round(round));
             if let Some(state) = state.filter(|_| !is_absent) {
                 let is_partial = state.end.0 < saved.end
                     || cut.topics.iter().any(|saved| saved.is_partial && saved.name == *topic.name);
-                let in_cut = InCut { state, round: file.round, has_rival: cut.has_rival, is_partial };
+                let in_cut = InCut { state, round, has_rival: cut.has_rival, is_partial };
                 found.insert(PartitionId { topic: topic.id, index }, in_cut);
             } else {
                 wanted.push((topic, index));
             }
         }
-    }
-
-    if is_all_damaged && !wanted.is_empty() {
-        return Err(Error::Invalid("every cut and backup is damaged".to_owned()));
     }
     Ok(found)
 }

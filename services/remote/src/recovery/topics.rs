@@ -19,7 +19,7 @@ pub(crate) async fn preview_topics<S: Site>(shared: &Shared<S>, folder: Option<u
         let mut names: BTreeMap<_, _> = with_heads.keys().map(|partition| (partition.topic, None)).collect();
 
         let mut files = shared.bucket.cuts_and_backups(owner).await?;
-        if let Some((_, cut)) = shared.take_newest_intact(&mut files).await? {
+        if let Some((_, cut)) = shared.take_newest(&mut files).await? {
             names.extend(cut.topics.into_iter().filter_map(|saved| Some((saved.id?, Some(saved.name)))));
         }
         Ok(names)
