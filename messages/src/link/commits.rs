@@ -59,8 +59,6 @@ pub struct CommitCursor {
 pub struct CommitQuery {
     /// With the Raft group of each coordinator.
     pub after: Vec<(u64, CommitCursor)>,
-    /// Each coordinator answers with all its changes, and not only with the first page.
-    pub is_whole: bool,
 }
 
 /// The answer to a [`CommitQuery`].

@@ -194,6 +194,41 @@ fn a_promoted_topic_that_is_deleted_stays_deleted() {
 }
 
 #[test]
+fn the_end_of_a_rehearsal_leaves_promoted_topics_alone() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    west.run("link promote east --topics orders --quiet 0s");
+    west.write("orders", &numbers(5..7));
+
+    west.run("link failover east --rehearsal");
+    west.run("link follow east --force");
+    west.write("orders", &numbers(7..8));
+    assert_eq!(west.read("orders", 0), numbers(0..8));
+    assert!(is_fenced(&east, "orders"));
+}
+
+#[test]
+fn a_deleted_topic_stays_deleted_after_the_clients_have_moved_back() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create stale");
+    mirrored(&east, &west);
+    west.run("link promote east --quiet 0s");
+    west.run("topic delete stale");
+    west.run("link failback east");
+    east.await_cut();
+    east.run("link promote east --quiet 0s");
+    east.run("link failback east");
+
+    east.run("topic create later");
+    assert!(!west.says("topic list", "later").contains("stale"));
+
+    east.run("topic delete stale");
+    east.run("topic create stale");
+    west.says("topic list", "stale");
+}
+
+#[test]
 fn a_topic_that_a_rehearsal_has_created_again_is_reported_until_it_is_deleted() {
     let ((_east, east), (_west, west)) = (one(), one());
     east.run("topic create other");

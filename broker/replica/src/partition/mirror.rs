@@ -41,6 +41,13 @@ impl Partition {
         self.stage().is_some_and(|stage| stage != Stage::Promoted)
     }
 
+    /// Whether the link copies the partition again, and has yet to reach this offset.
+    pub fn is_recopying_to(&self, offset: KafkaOffset) -> bool {
+        let Some(mirror) = self.mirror.as_ref().filter(|_| self.is_mirror()) else { return false };
+        let recopy_end = mirror.partitions.get(self.index() as usize).and_then(|known| known.recopy_end);
+        recopy_end.is_some_and(|end| self.log.borrow().next_offset() < offset && offset.0 <= end)
+    }
+
     /// Whether a fence keeps producers out, and all their earlier records are committed.
     pub(crate) fn is_fenced_off(&self) -> bool {
         let log = self.log.borrow();

@@ -141,7 +141,7 @@ async fn hold(host: &impl CutHost, image: &ClusterImage, id: u64, query: Option<
         if let Some(query) = query {
             let group = hosted.group.0;
             let after = query.after.iter().find(|(known, _)| *known == group).map(|(_, cursor)| *cursor);
-            let report = hosted.shard.borrow().report_commits(group, after, query.is_whole, coordinator_time(host));
+            let report = hosted.shard.borrow().report_commits(group, after, coordinator_time(host));
             survey.commits.add(report);
         }
         for (producer, partitions) in hosted.shard.borrow().deciding() {

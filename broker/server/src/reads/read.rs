@@ -293,6 +293,10 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
         log_start_offset: partition.log_start_offset().0,
     };
     let from = KafkaOffset(wanted.fetch_offset);
+    // An error would reset the consumer, perhaps past records. A further link must learn of the new copy.
+    if partition.is_recopying_to(from) && !order.reader.is_link {
+        return Ok(Found::None(offsets, Outcome::AtEnd));
+    }
     if !partition.serves() {
         // A deposed leader can lack the records of its successor.
         let is_ahead = from > partition.log.borrow().next_offset()

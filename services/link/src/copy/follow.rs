@@ -23,7 +23,7 @@ use super::lag::Gain;
 use super::trim::{Emptying, empty};
 use super::{Copier, Replica};
 use crate::status::age_ms;
-use crate::{Error, Fetched, Result, Site, SourceCluster as _, Wanted};
+use crate::{Error, Fetched, Resource, Result, SettingsError, Site, SourceCluster as _, Wanted};
 
 /// Where a partition is fetched. The source refuses a fetch in another epoch, after which the logs are compared again.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -239,6 +239,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     if is_compacted {
         replica.backlog.set(Some(backlog_of(site, replica, &position, route)));
     }
+    let tombstone_retention = if is_compacted { Some(tombstone_retention(copier, replica).await?) } else { None };
 
     let open = Open(Rc::new(Stream {
         replica: Rc::clone(replica),
@@ -249,7 +250,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         gain: RefCell::default(),
         source_start: Cell::default(),
         skipping: route.skipping,
-        tombstone_retention: is_compacted.then(|| tombstone_retention(site, replica)),
+        tombstone_retention,
         has_unknown_past: Cell::new(is_compacted && position.end.offset > 0 && is_first),
         state: RefCell::new(State::Fetching),
         drained: Notify::new(),
@@ -356,14 +357,25 @@ fn check_recopy(level: ClusterLevel, is_replaceable: bool, gap: Range<i64>) -> R
     Ok(())
 }
 
-fn tombstone_retention(site: &impl Site, replica: &Replica) -> Duration {
-    let image = site.image();
-    let settings = image.topic_by_id(replica.topic_id).map(|topic| {
-        let of_source = topic.mirror.as_ref().and_then(|mirror| mirror.settings.as_ref());
-        of_source.unwrap_or(&topic.configs).clone()
-    });
-    let retention_ms = site.settings().topic_config(&settings.unwrap_or_default()).delete_retention_ms;
-    Duration::from_millis(retention_ms.unsigned_abs())
+/// The source may have changed the setting while the link was away, so the copied one counts only if it does not tell.
+async fn tombstone_retention<S: Site>(copier: &Copier<S>, replica: &Replica) -> Result<Duration> {
+    const KEY: &str = "delete.retention.ms";
+    let site = &copier.run.site;
+    let name = copier.run.link.source_name(&replica.topic);
+    let told = match copier.run.source.settings(Resource::Topic, &[name]).await?.remove(name) {
+        Some(Err(error @ SettingsError::Unavailable(_))) => return Err(Error::Unavailable(error.to_string())),
+        answer => answer.and_then(|settings| settings.ok()?.get(KEY)?.value.parse().ok()),
+    };
+
+    let copied = || {
+        let image = site.image();
+        let settings = image.topic_by_id(replica.topic_id).map(|topic| {
+            let of_source = topic.mirror.as_ref().and_then(|mirror| mirror.settings.as_ref());
+            of_source.unwrap_or(&topic.configs).clone()
+        });
+        site.settings().topic_config(&settings.unwrap_or_default()).delete_retention_ms.unsigned_abs()
+    };
+    Ok(Duration::from_millis(told.unwrap_or_else(copied)))
 }
 
 fn backlog_of(site: &impl Site, replica: &Replica, position: &Position, route: &Route) -> Backlog {

@@ -5,7 +5,7 @@ use std::time::Instant;
 use thalweg_client::metadata;
 use thalweg_messages::link::{LinkState, MetadataVersion, Problem, Roles, Stage};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
-use thalweg_model::metadata::{Command, Link, LinkChange, Topic};
+use thalweg_model::metadata::{Command, Link, LinkChange, MovedBy, Topic};
 use thalweg_service::cluster::Placing;
 
 use super::Lead;
@@ -97,6 +97,7 @@ async fn follow_listing<S: Site>(
         tell_circle(lead, &copied, roles);
         outcome = outcome.and(learn_generations(lead, &copied, roles).await);
         outcome = outcome.and(lift_stale_fences(lead, roles).await);
+        outcome = outcome.and(readmit_unfenced(lead, link, roles).await);
     }
     if with_settings {
         lead.note(Problem::TopicSettings, follow_settings(lead, &copied).await);
@@ -150,6 +151,22 @@ async fn learn_generations<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>], roles
         }
     }
     submit(lead, commands).await
+}
+
+/// A topic that an earlier link has moved here, and that was deleted, is in use at the source again.
+async fn readmit_unfenced<S: Site>(lead: &Lead<S>, link: &Link, roles: &Roles) -> Result<()> {
+    let image = lead.site.image();
+    let mut topics = Vec::new();
+    for (name, by) in image.moved_names(lead.name()) {
+        if by == MovedBy::EarlierLink && roles.get(link.source_name(name)).is_some_and(|role| role.fence.is_none()) {
+            topics.push(name.to_owned());
+        }
+    }
+
+    if topics.is_empty() {
+        return Ok(());
+    }
+    submit(lead, vec![LinkChange::Readmit { link: lead.name().to_owned(), topics }.into()]).await
 }
 
 /// A promotion was cancelled while the source was unreachable, or its fence has arrived late.

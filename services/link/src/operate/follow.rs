@@ -42,7 +42,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let mut link = Link { id, login: before.login.clone(), state: LinkState::Active, ..probed };
 
     let listing = Listing::read(&source, &link, true).await?;
-    let keeps_promoted = before.state == LinkState::Active && request.topics.is_none();
+    let keeps_promoted = matches!(before.state, LinkState::Active | LinkState::FailedOver) && request.topics.is_none();
     let search = Search { image: &image, link: &link, is_same_source, own_cluster: site.cluster_id(), keeps_promoted };
     let candidates = search.candidates(&listing, request.topics.as_deref())?;
     let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
@@ -233,7 +233,7 @@ impl<'a> Search<'a> {
             let is_kept = match moved_by {
                 MovedBy::Promotion => self.keeps_promoted,
                 MovedBy::Failover => false,
-                MovedBy::LaterSwitch => self.is_same_source,
+                MovedBy::LaterSwitch | MovedBy::EarlierLink => self.is_same_source,
             };
             if !is_kept && asked.as_ref().is_none_or(|asked| asked.has(name)) {
                 names.push(name.to_owned());

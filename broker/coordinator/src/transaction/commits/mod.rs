@@ -31,8 +31,6 @@ use super::version::TransactionVersion;
 use crate::Now;
 use crate::codec::own;
 
-/// One page of a coordinator's changes.
-const PAGE_BYTES: usize = 32 << 10;
 /// A report names this many of a coordinator's open transactions.
 const OPEN_NAMES_MAX: usize = 32;
 /// A younger transaction is not named, so that busy producers do not change every report.
@@ -149,9 +147,9 @@ impl Commits {
 impl TransactionShard {
     /// The commits that have changed after the cursor. A cut calls it as its hold begins, and so has all of them.
     #[must_use]
-    pub fn report_commits(&self, group: u64, after: Option<CommitCursor>, is_whole: bool, now: Now) -> CommitReport {
+    pub fn report_commits(&self, group: u64, after: Option<CommitCursor>, now: Now) -> CommitReport {
         let Commits { own, copied, changes, loaded_ms, .. } = &self.commits;
-        let mut cursor =
+        let cursor =
             CommitCursor { coordinator_epoch: self.coordinator_epoch, loaded_ms: *loaded_ms, change: changes.0 };
         let is_of_this_load = |known: &CommitCursor| CommitCursor { change: cursor.change, ..*known } == cursor;
         let after = ChangeNumber(after.filter(is_of_this_load).map_or(0, |known| known.change));
@@ -160,15 +158,7 @@ impl TransactionShard {
         changed.sort_by_key(|(change, _)| *change);
 
         let mut report = CommitReport::default();
-        let mut size_bytes = 0;
-        for (change, commit) in changed {
-            if size_bytes >= PAGE_BYTES && !is_whole {
-                cursor.change = change.0 - 1;
-                break;
-            }
-            size_bytes += commit.size_bytes();
-            report.commits.push(commit.clone());
-        }
+        report.commits.extend(changed.into_iter().map(|(_, commit)| commit.clone()));
         report.cursors.push((group, cursor));
 
         // Flink's timeouts are long, so its transactions have the latest deadlines.

@@ -85,7 +85,7 @@ impl Site {
     }
 
     fn commits(&self) -> Vec<Commit> {
-        self.shard.report_commits(0, None, true, now()).commits
+        self.shard.report_commits(0, None, now()).commits
     }
 
     fn withdraw(&mut self, topics: &[&str]) {
@@ -152,9 +152,9 @@ fn a_second_transaction_of_an_epoch_withdraws_the_first() {
     west.copy(east.commits());
     assert_eq!(west.commit("app", producer, V0), UNKNOWN);
 
-    let cursor = east.shard.report_commits(0, None, true, now()).cursors.pop().map(|(_, cursor)| cursor);
+    let cursor = east.shard.report_commits(0, None, now()).cursors.pop().map(|(_, cursor)| cursor);
     east.commit("app", producer, V0).unwrap();
-    assert!(east.shard.report_commits(0, cursor, true, now()).commits.is_empty());
+    assert!(east.shard.report_commits(0, cursor, now()).commits.is_empty());
     assert_eq!(east.commits().pop().unwrap().outcome, CommitOutcome::LatestOfEpoch);
 }
 
@@ -233,7 +233,7 @@ fn a_rewind_withdraws_a_commit_whose_topics_are_unknown() {
 }
 
 #[test]
-fn the_oldest_copies_give_way_and_pages_bring_the_rest() {
+fn the_oldest_copies_give_way() {
     let commit = |producer: i64| Commit {
         id: format!("sink-0-{producer}"),
         producer,
@@ -248,15 +248,6 @@ fn the_oldest_copies_give_way_and_pages_bring_the_rest() {
     let kept = site.commits();
     assert!(kept.iter().map(Commit::size_bytes).sum::<usize>() <= TABLE_BYTES_MAX);
     assert_eq!(kept, (5000 - kept.len() as i64..5000).map(commit).collect::<Vec<_>>());
-
-    let mut paged = Vec::new();
-    let mut cursor = None;
-    for _ in 0..=TABLE_BYTES_MAX / PAGE_BYTES {
-        let mut report = site.shard.report_commits(0, cursor, false, now());
-        paged.append(&mut report.commits);
-        cursor = report.cursors.pop().map(|(_, cursor)| cursor);
-    }
-    assert_eq!(paged, kept);
 }
 
 #[test]

@@ -133,7 +133,13 @@ impl ClusterImage {
         match self.links.get(name.as_str()) {
             Some(there) if there.id == link.id => return Ok(()),
             Some(there) if there.state != LinkState::Turned => return refuse(format!("link `{name}` already exists")),
-            Some(_) => self.delete_link(&name, false)?,
+            Some(there) => {
+                let is_same_source = there.source_cluster == link.source_cluster;
+                let moved = self.moved_names(&name).filter(|_| is_same_source);
+                let moved = moved.map(|(topic, _)| topic.to_owned()).collect();
+                self.delete_link(&name, false)?;
+                self.inherit_moved(&name, moved);
+            }
             None => {}
         }
         if !self.has_had_links() {

@@ -26,6 +26,8 @@ pub enum MovedBy {
     Failover,
     /// Another cluster had taken the topic over from this one, so the link's source must stay fenced.
     LaterSwitch,
+    /// The link before this one had moved it, and a failback has replaced that. It lasts while the source is fenced.
+    EarlierLink,
 }
 
 /// All that stays of a deleted topic besides its name.
@@ -131,6 +133,13 @@ impl ClusterImage {
     pub(super) fn settle_moved_fences(&mut self, link: &str) {
         let topics = self.moved_names(link).map(|(topic, _)| topic.to_owned()).collect();
         self.set_moved_fence(link, topics, SourceFence::Settled, MetadataVersion(self.version));
+    }
+
+    pub(super) fn inherit_moved(&mut self, link: &str, topics: Vec<String>) {
+        for topic in topics {
+            let name = MovedName { link: link.to_owned(), topic };
+            self.moved.insert(name, Moved { by: MovedBy::EarlierLink, left: None });
+        }
     }
 
     pub(super) fn readmit(&mut self, link: &str, topics: Vec<String>) {

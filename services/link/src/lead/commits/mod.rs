@@ -106,7 +106,7 @@ pub(super) async fn query<S: Site>(lead: &Lead<S>) -> Result<Option<CommitQuery>
         return Ok(None);
     }
     let after = loaded(lead, &mut *lead.commits.waiting.lock().await).await?.cursors.clone();
-    Ok(Some(CommitQuery { after: after.into_iter().collect(), is_whole: false }))
+    Ok(Some(CommitQuery { after: after.into_iter().collect() }))
 }
 
 /// Takes the commits out of the offer that has answered `query`, and stores them.
@@ -236,7 +236,7 @@ async fn read_last<S: Site>(lead: &Lead<S>) -> Result<()> {
         let request = OfferRequest {
             topics: cuts::offered_topics(lead)?,
             since: Some(Since { is_thorough: false, ..cuts::since(lead).await? }),
-            commits: Some(CommitQuery { after: Vec::new(), is_whole: true }),
+            commits: Some(CommitQuery::default()),
             ..OfferRequest::default()
         };
         let asked_ms = lead.site.date_ms();

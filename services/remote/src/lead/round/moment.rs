@@ -33,7 +33,7 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
         }
     }
 
-    let all_commits = CommitQuery { after: Vec::new(), is_whole: true };
+    let all_commits = CommitQuery::default();
     draft.nodes = starts.nodes.clone();
     let mut rounds = Rounds::finish(cluster, &image, starts, &topics, Some(".*"), &|_| true, Some(all_commits)).await?;
     draft.commits = std::mem::take(&mut rounds.held.rest.commits.commits);
