@@ -189,23 +189,25 @@ impl Finder<'_> {
         let Some((owner, version)) = ids().find_map(|id| state.owner_of_id(&default, id)) else {
             return Err(Objection::Unregistered(format!("the registry has no schema with {key}")));
         };
-        let definition = &*version.definition;
 
-        let record_name = || self.record_name(owner, definition, framed);
+        let record_name = || self.record_name(owner, &version.definition, framed);
         let name = match rule.strategy {
             SubjectStrategy::TopicName => [topic, "-", side.name()].concat(),
             SubjectStrategy::RecordName => record_name()?,
             SubjectStrategy::TopicRecordName => format!("{topic}-{}", record_name()?),
         };
         let subject = state.unaliased(&Subject::new(&name));
-        if !subject.is_in_default_context() || !ids().any(|id| state.uses_in(&subject, id).next().is_some()) {
+        let used = ids().find(|id| subject.is_in_default_context() && state.uses_in(&subject, *id).next().is_some());
+        let Some((owner, version)) = used.and_then(|id| state.owner_of_id(&default, id)) else {
             // The producer may have no right to know an alias's target, or the record name of another team's schema.
             let told = match rule.strategy {
                 SubjectStrategy::TopicName => format!("subject {name}"),
                 _ => "the subject of its record name".to_owned(),
             };
             return Err(Objection::Unregistered(format!("schema {key} is not registered under {told}")));
-        }
+        };
+        // Different definitions can have one GUID.
+        let definition = &*version.definition;
 
         let names_message = definition.format == Format::Protobuf && rule.strategy != SubjectStrategy::TopicName;
         let message = if names_message { Some(framed.message().map_err(invalid)?.0) } else { None };
@@ -217,8 +219,8 @@ impl Finder<'_> {
 
     fn record_name(&self, owner: &Subject, definition: &Definition, framed: &Framed<'_>) -> Result<String, Objection> {
         let name_among = |names: &RecordNames| {
-            let name = names.of(framed).map_err(invalid)?.map(String::from);
-            name.ok_or_else(|| invalid(format_args!("schema {} has no record name", framed.key)))
+            let name = names.of(framed).ok().flatten().map(String::from);
+            name.ok_or_else(|| invalid(format_args!("schema {} has no record name for it", framed.key)))
         };
         if let Some(kept) = definition.record_names.get() {
             return name_among(kept.names());

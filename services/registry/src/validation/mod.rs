@@ -29,6 +29,8 @@ use crate::service::Service;
 
 /// The largest decompressed batch whose ids a reactor checks.
 const INLINE_BYTES_MAX: usize = 1 << 20;
+/// A reactor looks at the clock after this many records.
+const RECORDS_PER_LOOK: usize = 256;
 
 impl RegistryHook for Registry {
     /// Whether the batch is valid at a glance. If not, [`Self::validate`] decides.
@@ -41,8 +43,10 @@ impl RegistryHook for Registry {
         let Some(body) = batch.glance(INLINE_BYTES_MAX, Some(&|| glance.is_over())) else { return false };
         self.service.store.with_snapshot(|snapshot| {
             let mut check = Check::new(&snapshot.state, None, topic, rules);
-            RecordRefs::new(&batch.header, &body)
-                .all(|record| record.is_ok_and(|record| check.record(&record, &mut |_, _, _| ()).is_ok()))
+            RecordRefs::new(&batch.header, &body).zip(1_usize..).all(|(record, count)| {
+                let is_late = count % RECORDS_PER_LOOK == 0 && glance.is_over();
+                !is_late && record.is_ok_and(|record| check.record(&record, &mut |_, _, _| ()).is_ok())
+            })
         })
     }
 
@@ -73,6 +77,8 @@ impl Service {
         };
         let mut faults = check().await?;
         if faults.iter().any(|fault| fault.may_heal) {
+            // Nothing pays for the reasons while the batch waits.
+            drop(faults);
             // Producers retry after a timeout.
             let unreachable =
                 |error: crate::error::Error| ProduceRejection::new(ErrorCode::RequestTimedOut, error.message);

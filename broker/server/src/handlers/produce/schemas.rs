@@ -1,19 +1,24 @@
 //! Validates records against the schema registry, in topics that ask for it. A batch that is not valid at a glance goes
 //! to the registry's threads. The connection's next request waits, which preserves the order.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use thalweg_model::config::SchemaRules;
 use thalweg_model::metadata::Topic;
-use thalweg_reactor::join_bounded;
+use thalweg_protocol::ErrorCode;
+use thalweg_protocol::records::ProduceRejection;
+use thalweg_reactor::join_at_most;
 use thalweg_service::hooks::{Batch, GlanceTime};
 
 use super::k00_produce::Items;
 use crate::append::RecordErrors;
 use crate::cores::Core;
+
+/// Each has a task in the registry, for which a small request does not pay.
+const BATCHES_AT_ONCE_MAX: usize = 32;
 
 /// The undecided batches of one request.
 #[derive(Default)]
@@ -50,13 +55,24 @@ impl Validation {
     pub(super) async fn run(self, core: &Core, items: &mut Items) {
         let Some(registry) = core.shared.services.hooks.registry.get() else { return };
         let errors = &RefCell::new(RecordErrors::default());
+        let has_timed_out = &Cell::new(false);
         let validate = |(slot, batch, bytes_max)| async move {
+            // The waits of further batches would add up.
+            if has_timed_out.get() {
+                let message = "the validation of an earlier batch has timed out";
+                return Some((slot, ProduceRejection::new(ErrorCode::RequestTimedOut, message)));
+            }
+
             let mut refusal = registry.validate(batch, bytes_max).await.err()?;
+            has_timed_out.set(has_timed_out.get() || refusal.code == ErrorCode::RequestTimedOut);
             errors.borrow_mut().limit(&mut refusal);
             Some((slot, refusal))
         };
-        let mut refusals: BTreeMap<_, _> =
-            join_bounded(self.batches.into_iter().map(validate)).await.into_iter().flatten().collect();
+        let mut refusals: BTreeMap<_, _> = join_at_most(BATCHES_AT_ONCE_MAX, self.batches.into_iter().map(validate))
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
         for item in items.iter_mut().flat_map(|(_, items)| items) {
             // The batch's own faults come first.
             if let Some(refusal) = refusals.remove(&item.slot)
