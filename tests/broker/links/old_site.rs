@@ -194,18 +194,22 @@ fn a_promoted_topic_that_is_deleted_stays_deleted() {
 }
 
 #[test]
-fn the_end_of_a_rehearsal_leaves_promoted_topics_alone() {
+fn the_end_of_a_rehearsal_leaves_real_switches_alone() {
     let ((_east, east), (_west, west)) = (one(), one());
-    east.run("topic create other");
+    east.run("topic create other failed");
     mirrored(&east, &west);
     west.run("link promote east --topics orders --quiet 0s");
+    west.run("link failover east --topics failed --accept live-source");
     west.write("orders", &numbers(5..7));
+    west.write("failed", &numbers(0..7));
 
-    west.run("link failover east --rehearsal");
+    west.run("link failover east --topics other --rehearsal");
     west.run("link follow east --force");
-    west.write("orders", &numbers(7..8));
-    assert_eq!(west.read("orders", 0), numbers(0..8));
-    assert!(is_fenced(&east, "orders"));
+    for topic in ["orders", "failed"] {
+        west.write(topic, &numbers(7..8));
+        assert_eq!(west.read(topic, 0), numbers(0..8));
+        becomes(true, || is_fenced(&east, topic));
+    }
 }
 
 #[test]

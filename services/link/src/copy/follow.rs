@@ -357,7 +357,7 @@ fn check_recopy(level: ClusterLevel, is_replaceable: bool, gap: Range<i64>) -> R
     Ok(())
 }
 
-/// The source may have changed the setting while the link was away, so the copied one counts only if it does not tell.
+/// The source may have changed the setting while the link was away, so the lower of its and the copied one counts.
 async fn tombstone_retention<S: Site>(copier: &Copier<S>, replica: &Replica) -> Result<Duration> {
     const KEY: &str = "delete.retention.ms";
     let site = &copier.run.site;
@@ -375,7 +375,7 @@ async fn tombstone_retention<S: Site>(copier: &Copier<S>, replica: &Replica) -> 
         });
         site.settings().topic_config(&settings.unwrap_or_default()).delete_retention_ms.unsigned_abs()
     };
-    Ok(Duration::from_millis(told.unwrap_or_else(copied)))
+    Ok(Duration::from_millis(told.unwrap_or(u64::MAX).min(copied())))
 }
 
 fn backlog_of(site: &impl Site, replica: &Replica, position: &Position, route: &Route) -> Backlog {

@@ -158,7 +158,7 @@ async fn readmit_unfenced<S: Site>(lead: &Lead<S>, link: &Link, roles: &Roles) -
     let image = lead.site.image();
     let mut topics = Vec::new();
     for (name, by) in image.moved_names(lead.name()) {
-        if by == MovedBy::EarlierLink && roles.get(link.source_name(name)).is_some_and(|role| role.fence.is_none()) {
+        if by == MovedBy::EarlierLink && roles.get(link.source_name(name)).is_none_or(|role| role.fence.is_none()) {
             topics.push(name.to_owned());
         }
     }

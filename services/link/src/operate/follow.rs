@@ -3,14 +3,14 @@
 //! It undoes a rehearsed failover, points a second standby at the promoted site, and repairs a mirror that has records
 //! which its source has lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_client::metadata;
 use thalweg_messages::link::{
     End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, PlannedTopic, Role, Stage, Stop,
 };
 use thalweg_messages::loss::{LossKind, Losses};
-use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, MovedBy, Topic};
+use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, MovedBy, SourceFence, Topic};
 use thalweg_model::selection::Selection;
 
 use super::announce::announce;
@@ -43,7 +43,15 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
 
     let listing = Listing::read(&source, &link, true).await?;
     let keeps_promoted = matches!(before.state, LinkState::Active | LinkState::FailedOver) && request.topics.is_none();
-    let search = Search { image: &image, link: &link, is_same_source, own_cluster: site.cluster_id(), keeps_promoted };
+    let rehearsed = rehearsed(&image, &request.name).filter(|_| is_same_source && request.topics.is_none());
+    let search = Search {
+        image: &image,
+        link: &link,
+        is_same_source,
+        own_cluster: site.cluster_id(),
+        keeps_promoted,
+        rehearsed,
+    };
     let candidates = search.candidates(&listing, request.topics.as_deref())?;
     let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
@@ -177,6 +185,14 @@ fn is_promoted(topic: &Topic) -> bool {
     topic.mirror.as_ref().is_some_and(|mirror| mirror.stage == Stage::Promoted) && !topic.succession.has_failed_over
 }
 
+/// The link's topics that are in a rehearsal, also deleted ones. `None` if there is none.
+fn rehearsed<'a>(image: &'a ClusterImage, link: &'a str) -> Option<BTreeSet<&'a str>> {
+    let existing = image.mirrors(link).filter_map(|(topic, _)| Some((&*topic.name, topic.left_source()?)));
+    let deleted = image.open_sources_of_deleted(link).map(|source| (source.name, source.left));
+    let rehearsed = existing.chain(deleted).filter(|(_, left)| left.fence == SourceFence::Rehearsed);
+    Some(rehearsed.map(|(name, _)| name).collect::<BTreeSet<_>>()).filter(|names| !names.is_empty())
+}
+
 struct Search<'a> {
     image: &'a ClusterImage,
     /// As it will be.
@@ -185,6 +201,8 @@ struct Search<'a> {
     own_cluster: String,
     /// The link goes on with other mirrors, so a promoted topic has moved for good.
     keeps_promoted: bool,
+    /// If it is set, the command ends a rehearsal, and leaves real failovers alone.
+    rehearsed: Option<BTreeSet<&'a str>>,
 }
 
 impl<'a> Search<'a> {
@@ -204,6 +222,7 @@ impl<'a> Search<'a> {
                 && asked.as_ref().is_none_or(|asked| asked.has(&local.name));
             if !is_selected
                 || self.keeps_promoted && is_promoted(local)
+                || local.is_failed_over() && self.rehearsed.as_ref().is_some_and(|names| !names.contains(&*local.name))
                 || !self.is_related(local, own_mirror, topic)
                 || own_mirror.is_some_and(|mirror| self.is_in_order(mirror))
             {
@@ -232,8 +251,9 @@ impl<'a> Search<'a> {
         for (name, moved_by) in self.image.moved_names(&self.link.spec.name) {
             let is_kept = match moved_by {
                 MovedBy::Promotion => self.keeps_promoted,
-                MovedBy::Failover => false,
-                MovedBy::LaterSwitch | MovedBy::EarlierLink => self.is_same_source,
+                MovedBy::Failover => self.rehearsed.as_ref().is_some_and(|rehearsed| !rehearsed.contains(name)),
+                MovedBy::LaterSwitch => self.is_same_source,
+                MovedBy::EarlierLink => self.is_same_source && asked.is_none(),
             };
             if !is_kept && asked.as_ref().is_none_or(|asked| asked.has(name)) {
                 names.push(name.to_owned());

@@ -135,7 +135,7 @@ impl ClusterImage {
             Some(there) if there.state != LinkState::Turned => return refuse(format!("link `{name}` already exists")),
             Some(there) => {
                 let is_same_source = there.source_cluster == link.source_cluster;
-                let moved = self.moved_names(&name).filter(|_| is_same_source);
+                let moved = self.moved_names(&name).filter(|(topic, _)| is_same_source && self.topic(topic).is_none());
                 let moved = moved.map(|(topic, _)| topic.to_owned()).collect();
                 self.delete_link(&name, false)?;
                 self.inherit_moved(&name, moved);
