@@ -99,8 +99,8 @@ pub(crate) async fn read_on(log: &LogRef, budget_bytes: &mut usize) -> Result<()
 
             let end = log.borrow().next_offset();
             let has_gap = bases.get(at + 1).is_some_and(|next| end < *next);
-            if first.is_none() && (has_gap || reader.next_from(end).await?.is_some()) {
-                // A batch is damaged, or a forgotten compaction has moved later ones before the known size.
+            if first.is_some() || has_gap || reader.next_from(end).await?.is_some() {
+                // Something is left, and a forgotten compaction may have moved some of it before the known size.
                 reader = BatchReader::open(disk.as_ref(), &path, 0).await?;
                 first = reader.next_from(end).await?;
             }
