@@ -160,10 +160,10 @@ impl ClusterImage {
         self.topics.get(self.names.get(&id)?)
     }
 
-    /// Whether any partition was recovered, also one of a deleted topic.
-    pub fn has_had_recovery(&self) -> bool {
-        let mut all = self.topics.values().flat_map(|topic| &topic.partitions);
-        !self.deleted_incarnations.is_empty() || all.any(|info| info.recovery.incarnation > Incarnation::ZERO)
+    /// That of the last recovery of any partition, also of a deleted topic. It is zero if there was none.
+    pub fn last_incarnation(&self) -> Incarnation {
+        let existing = self.topics.values().flat_map(|topic| &topic.partitions).map(|info| info.recovery.incarnation);
+        existing.chain(self.deleted_incarnations.values().copied()).max().unwrap_or(Incarnation::ZERO)
     }
 
     /// Whether a recovery had given up this log before its topic was deleted.

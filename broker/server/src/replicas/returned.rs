@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use thalweg_raft_types::GroupId;
+use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_reactor::join_all;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
@@ -29,7 +29,7 @@ impl Core {
         while !dirs.is_empty() {
             thalweg_reactor::sleep(LOOK_INTERVAL).await;
             // A recovery may have given up records that only a returned write-ahead log has.
-            if self.image().has_had_recovery() {
+            if self.image().last_incarnation() > Incarnation::ZERO {
                 keep_returned(direct_disk(), &dirs).await?;
             }
             let lost = self.lost_here();

@@ -101,9 +101,7 @@ pub(super) struct Judge<'a> {
 
 impl Lineage {
     pub(crate) fn of(image: &ClusterImage) -> Self {
-        let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
-        let incarnation = partitions.map(|info| info.recovery.incarnation.0).max().unwrap_or(0);
-        Self { generation: image.generation, incarnation }
+        Self { generation: image.generation, incarnation: image.last_incarnation().0 }
     }
 
     pub(crate) fn is_unknown(&self) -> bool {

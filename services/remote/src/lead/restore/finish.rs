@@ -32,7 +32,7 @@ struct Missing {
 impl<S: Site> Lead<S> {
     /// Finishes a restore whose job is gone. Only the log then names what is left out.
     pub(in crate::lead) async fn finish_restore(&self, seed: u64) -> Result<()> {
-        self.apply_seed(seed, &mut TopicIds::new()).await?;
+        self.apply_seed(seed, &mut TopicIds::new(), &mut LeftOut::default()).await?;
         self.end_restore(seed).await
     }
 
@@ -40,8 +40,9 @@ impl<S: Site> Lead<S> {
         Ok(self.shared.site.submit(vec![RemoteCommand::EndRestore { seed }.into()]).await?)
     }
 
-    /// Gives the groups their offsets, and creates the topics. `ids` has those that a failed attempt has left unused.
-    pub(super) async fn apply_seed(&self, seed: u64, ids: &mut TopicIds) -> Result<LeftOut> {
+    /// Gives the groups their offsets, and creates the topics. `ids` has those that a failed attempt has left unused,
+    /// and `left_out` the groups that have refused it.
+    pub(super) async fn apply_seed(&self, seed: u64, ids: &mut TopicIds, left_out: &mut LeftOut) -> Result<()> {
         let site = &self.shared.site;
         if site.image().remote.restoring != Some(seed) {
             let problem = "another node has finished the restore; its log names whatever was left out";
@@ -55,10 +56,10 @@ impl<S: Site> Lead<S> {
         self.submit_all(commands).await?;
 
         let missing = self.place_missing(seed, &point, ids).await?;
-        let mut left_out = LeftOut::of_topics(missing.faults);
+        left_out.set_topics(missing.faults);
         if site.image().level >= ClusterLevel::SAFEGUARDS {
             // A running consumer starts as soon as its topic exists. A topic from an earlier attempt may be in use.
-            self.restore_groups(&point, ids, &mut left_out).await?;
+            self.restore_groups(&point, ids, left_out).await?;
             ids.clear();
             self.submit_all(missing.commands).await?;
 
@@ -70,11 +71,9 @@ impl<S: Site> Lead<S> {
             let image = site.image();
             let restored = image.topics.values().filter(|topic| is_restored(&image, &topic.name, seed));
             *ids = restored.map(|topic| (topic.name.to_string(), topic.id)).collect();
-            self.restore_groups(&point, &std::mem::take(ids), &mut left_out).await?;
+            self.restore_groups(&point, &std::mem::take(ids), left_out).await?;
         }
-
-        left_out.log();
-        Ok(left_out)
+        Ok(())
     }
 
     /// Chooses an id for each topic that is not restored yet, also for one whose name another topic has taken.
@@ -118,17 +117,20 @@ impl<S: Site> Lead<S> {
         self.show("setting the groups' offsets");
         let attempts = stream::iter(resets(point, ids)).map(async |reset| {
             match self.shared.site.reset_group(reset.clone()).await {
-                Ok(()) => Ok(None),
-                Err(cluster::Error::Invalid(why)) => Ok(Some((reset, why))),
+                Ok(()) => Ok((reset, None)),
+                Err(cluster::Error::Invalid(why)) => Ok((reset, Some(why))),
                 Err(error) => Err(Error::from(error)),
             }
         });
 
-        let refused: Vec<_> = attempts.buffer_unordered(CONCURRENCY).try_collect().await?;
-        for (reset, why) in refused.into_iter().flatten() {
+        let outcomes: Vec<_> = attempts.buffer_unordered(CONCURRENCY).try_collect().await?;
+        outcomes.iter().for_each(|(reset, _)| left_out.remove_group(&reset.group));
+        for (reset, refusal) in outcomes {
+            let Some(why) = refusal else { continue };
             let offsets = reset.topics.into_iter().map(|topic| (topic.name, topic.offsets)).collect();
             left_out.add_group(&reset.group, reset.is_share, offsets, &why);
         }
+        left_out.log();
         Ok(())
     }
 

@@ -24,13 +24,17 @@ use std::collections::BTreeSet;
 
 use thalweg_messages::loss::Losses;
 use thalweg_messages::remote::Report;
-use thalweg_model::metadata::{OWN_PRODUCER_IDS, RemoteCommand};
+use thalweg_model::internal_topics::{SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use thalweg_model::metadata::{OWN_PRODUCER_IDS, PartitionInfo, RemoteCommand};
 use thalweg_protocol::TimestampMs;
 use thalweg_replica::orders::remote::may_be_uploaded;
+use thalweg_replica::replication::cut::coordinator_of;
 use thalweg_service::cluster::Cluster as _;
+use thalweg_service::cut::partitions;
 use thalweg_storage::object::ObjectWriter;
 
 use self::finish::{SCHEMAS_TOPIC, TopicIds, placing};
+use self::outcome::LeftOut;
 pub(crate) use self::search::list_cuts;
 use self::search::{Found, Search};
 pub(super) use self::wanted::{Scope, Wanted};
@@ -70,6 +74,7 @@ impl<S: Site> Lead<S> {
                 let choice = found.choice.map(|choice| format!("; {choice}")).unwrap_or_default();
                 return Err(Error::Invalid(format!("{unaccepted}{choice}")));
             }
+            self.check_coordinators(&found.point).await?;
             if !self.hold(turn, &found.point).await? {
                 report.remarks.push(READ_ONLY_SOURCE.to_owned());
             }
@@ -80,7 +85,8 @@ impl<S: Site> Lead<S> {
         let (seed, mut report) = self.patiently(attempt).await?;
 
         let mut ids = TopicIds::new();
-        let left_out = self.patiently(async || self.apply_seed(seed, &mut ids).await).await?;
+        let mut left_out = LeftOut::default();
+        self.patiently(async || self.apply_seed(seed, &mut ids, &mut left_out).await).await?;
         self.patiently(async || self.end_restore(seed).await).await?;
         left_out.add_to(&mut report, &consent);
 
@@ -125,6 +131,28 @@ impl<S: Site> Lead<S> {
 
         let existing = site.groups_in_use(|group| names.contains(group)).await?;
         Ok(losses::of_groups(point, &existing, &site.image()))
+    }
+
+    /// A restore that has begun stops all cuts until these coordinators have answered.
+    async fn check_coordinators(&self, point: &Point) -> Result<()> {
+        let (site, image) = (&self.shared.site, self.shared.site.image());
+        let share_groups = || point.surroundings.iter().flat_map(|surroundings| surroundings.share_groups.keys());
+        let groups = point.groups.keys().chain(share_groups());
+
+        let mut needed: Vec<_> = partitions(&image, TRANSACTIONS_TOPIC).collect();
+        needed.extend(groups.filter_map(|group| coordinator_of(&image, group)));
+        if share_groups().next().is_some() {
+            needed.extend(partitions(&image, SHARE_STATE_TOPIC));
+        }
+
+        let up = site.members().await.up;
+        let is_led = |info: &PartitionInfo| info.leadership.leader().node.is_some_and(|node| up.contains(&node.0));
+        match needed.into_iter().find(|info| !is_led(info)).and_then(|info| image.groups.get(&info.group)) {
+            Some((topic, index)) => Err(Error::Unavailable(format!(
+                "nothing is restored, because the coordinator of {topic}-{index} has no leader; recover it first"
+            ))),
+            None => Ok(()),
+        }
     }
 
     async fn check_room(&self, point: &Point, is_cluster: bool) -> Result<()> {

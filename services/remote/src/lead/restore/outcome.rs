@@ -8,6 +8,7 @@ use thalweg_service::cluster::TopicOffsets;
 
 use super::losses::unset_offsets;
 
+#[derive(Default)]
 pub(super) struct LeftOut {
     /// A sentence for each topic.
     topics: Vec<String>,
@@ -21,8 +22,13 @@ struct RefusedOffsets {
 }
 
 impl LeftOut {
-    pub(super) const fn of_topics(topics: Vec<String>) -> Self {
-        Self { topics, groups: BTreeMap::new() }
+    pub(super) fn set_topics(&mut self, topics: Vec<String>) {
+        self.topics = topics;
+    }
+
+    /// A further attempt has set its offsets.
+    pub(super) fn remove_group(&mut self, group: &str) {
+        self.groups.remove(group);
     }
 
     pub(super) fn add_group(&mut self, group: &str, is_share: bool, offsets: TopicOffsets, reason: &str) {
@@ -83,7 +89,7 @@ mod tests {
     fn report_after_a_late_member(consent: &Consent) -> Report {
         let committed = GroupOffset { offset: 4, metadata: String::new(), has_epoch: false };
         let partitions = (0..300).map(|partition| (partition, committed.clone())).collect();
-        let mut left_out = LeftOut::of_topics(Vec::new());
+        let mut left_out = LeftOut::default();
         left_out.add_group("billing", false, [("orders".to_owned(), partitions)].into(), "it has members");
 
         let mut report = Report::default();
