@@ -64,7 +64,7 @@ fn a_failback_after_a_rehearsal_rewinds_production_only_with_consent() {
 fn a_source_that_takes_no_new_connections_still_serves() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
-    east.run("config set broker default max.connections=0");
+    east.run("config set broker default max.connections=1");
     west.refuses("link failover east --force", "--accept live-source");
 }
 

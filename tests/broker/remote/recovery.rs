@@ -438,7 +438,11 @@ fn an_unclean_election_leaves_the_groups_offsets_to_the_operator() {
 #[ignore = "long form: .ci/full remote"]
 fn a_recovery_of_the_log_that_lists_a_share_group_prints_its_offsets() {
     let store = scratch_dir();
-    let settings = ["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1"];
+    let settings = [
+        "offsets.topic.num.partitions=1",
+        "offsets.topic.replication.factor=1",
+        "share.coordinator.state.topic.num.partitions=1",
+    ];
     let (mut cluster, site) = three_with(in_dir(store.path()).settings(&settings));
     site.run("topic create tasks");
     fill(&site, "tasks", 0..10);

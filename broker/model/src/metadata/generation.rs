@@ -122,6 +122,11 @@ impl ClusterImage {
         may_be_of_unknown_branch || self.branches.iter().any(|branch| branch.may_have_lost(group))
     }
 
+    /// Whether this group id is older than the last recovery.
+    pub(super) fn precedes_recovery(&self, group: GroupId) -> bool {
+        self.branches.last().is_some_and(|branch| group.0 <= branch.group)
+    }
+
     /// The kept log of a recovery lacks an earlier one if its node had missed that, or was still rejoining.
     fn has_all_branches(&self) -> bool {
         self.branches.len() as u64 == u64::from(self.generation.number)

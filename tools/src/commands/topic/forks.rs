@@ -30,7 +30,7 @@ pub(crate) fn text_of(forks: &[PartitionFork]) -> String {
             fork.offset.to_string(),
             fork.epoch.to_string(),
             fork.cause.clone(),
-            format_ms(fork.date_ms),
+            if fork.date_ms == 0 { "-".to_owned() } else { format_ms(fork.date_ms) },
         ]);
     }
     format!(

@@ -95,6 +95,7 @@ pub struct Fork {
     /// Present for a failback, and for a fork that has taken the place of one.
     pub removal: Option<Removal>,
     pub cause: ForkCause,
+    /// Zero if it is unknown.
     pub date: TimestampMs,
 }
 
@@ -409,20 +410,44 @@ impl ClusterImage {
         Ok(changed.filter_map(|topic| fork_between(before.topic_by_id(topic.id), topic)).collect())
     }
 
-    /// Lets a topic's partitions from `first` on begin with its last restore or failover. The other history may have
-    /// added them too, and its readers must not take their positions for valid.
+    /// Lets a topic's partitions from `first` on begin with a fork, if another history may have added them too. Its
+    /// readers must not take their positions for valid.
     pub(super) fn fork_added_partitions(&mut self, id: Uuid, first: usize) -> Result<Outcome, Rejection> {
-        let name = self.names.get(&id).ok_or(Rejection::UnknownTopic)?;
-        let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
+        let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
         let own_forks = topic.partitions.iter().take(first).flat_map(|info| info.forks.own());
         let of_topic = own_forks.filter(|fork| fork.cause != ForkCause::Recovery);
-        let Some(last) = of_topic.max_by_key(|fork| fork.epoch).copied() else { return Ok(Outcome::Done) };
+        let last = of_topic.max_by_key(|fork| fork.epoch).copied();
+        let Some(fork) = self.fork_from_lost_metadata(topic, last).or(last) else { return Ok(Outcome::Done) };
 
+        let name = self.names.get(&id).ok_or(Rejection::UnknownTopic)?;
+        let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
         for info in topic.partitions.iter_mut().skip(first) {
-            info.forks.push(Fork { offset: KafkaOffset::ZERO, kept_end: KafkaOffset::ZERO, ..last });
-            self.forked.insert((last.number, info.group));
+            info.forks.push(Fork { offset: KafkaOffset::ZERO, kept_end: KafkaOffset::ZERO, ..fork });
+            self.forked.insert((fork.number, info.group));
         }
         Ok(Outcome::Done)
+    }
+
+    /// For a topic that is older than a recovery of the metadata. The coordinators may have outlasted that, with
+    /// positions in partitions that only the lost metadata had, so this fork is a new one to them.
+    fn fork_from_lost_metadata(&self, topic: &Topic, last: Option<Fork>) -> Option<Fork> {
+        if self.level < ClusterLevel::SAFEGUARDS || !self.precedes_recovery(topic.partitions.first()?.group) {
+            return None;
+        }
+
+        let known_epoch = last.map_or(LeaderEpoch::default(), |fork| fork.epoch);
+        let term = Term::from(known_epoch).0 + TERMS_SKIPPED * u64::from(self.generation.number);
+        Some(Fork {
+            number: ForkNumber(self.version),
+            offset: KafkaOffset::ZERO,
+            kept_end: KafkaOffset::ZERO,
+            epoch: Term(term.min(SKIPPING_TERM_MAX)).leader_epoch().max(known_epoch),
+            known_epoch,
+            round: self.remote.round,
+            removal: None,
+            cause: ForkCause::Recovery,
+            date: TimestampMs(0),
+        })
     }
 
     fn record_fork(&mut self, fork: &TopicFork, known: LeaderEpoch, date: TimestampMs) -> Result<(), Rejection> {

@@ -231,6 +231,17 @@ fn a_partition_that_is_added_after_a_restore_shares_no_epoch_with_the_original()
 }
 
 #[test]
+fn a_partition_that_is_added_after_a_recovery_of_the_metadata_lowers_all_positions() {
+    let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+    image.apply(Command::AddPartitions { id: ID, existing: 2, assignments: vec![vec![1]] }).unwrap();
+    assert_eq!(image.last_fork(), ForkNumber::NONE);
+
+    image.go_on_alone(image.generation.next(thalweg_protocol::NodeId(1)), &[], None);
+    image.apply(Command::AddPartitions { id: ID, existing: 3, assignments: vec![vec![1]] }).unwrap();
+    assert_eq!(offsets_after(&image, ForkNumber::NONE), [0]);
+}
+
+#[test]
 fn only_a_copy_from_before_a_failback_has_missed_it() {
     let rehearsal = forks(&[(ForkCause::Failover, 3, 7, 500_000), (ForkCause::Failback, 3, 500_001, 510_001)]);
     let mut repair = forks(&[(ForkCause::Failback, 3, 11_003, 510_001)]);
