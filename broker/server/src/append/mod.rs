@@ -30,6 +30,7 @@ use thalweg_replica::partition::{
     ACKS_ALL, ACKS_LEADER, Admitted, Appended, Beginning, Checked, Completion, Produced, Retry, Sent,
 };
 
+use self::record_errors::Charge;
 pub(crate) use self::record_errors::RecordErrors;
 use self::timing::Stopwatch;
 pub(crate) use self::timing::Timing;
@@ -71,10 +72,12 @@ pub(crate) struct Part {
     pub(crate) group: Option<GroupId>,
     /// `None` if all batches were rejected.
     pub(crate) timing: Option<Timing>,
+    charge: Charge,
 }
 
 impl Part {
     fn extend(&mut self, later: Self) {
+        self.charge.merge(later.charge);
         self.outcomes.extend(later.outcomes);
         self.group = self.group.or(later.group);
         self.timing = later.timing.or(self.timing.take());
@@ -162,6 +165,7 @@ fn append_slice(
             break;
         }
     }
+    let charge = errors.take_charge();
     let appended = Instant::now();
     let stopwatch = pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))).then(|| {
         // Start the write now, so that it overlaps with Raft's turn and with building the response.
@@ -186,7 +190,7 @@ fn append_slice(
             };
             outcomes.push(Outcome { slot, result });
         }
-        Part { outcomes, group, timing: stopwatch.map(|stopwatch| stopwatch.stop(&core.recorder)) }
+        Part { outcomes, group, timing: stopwatch.map(|stopwatch| stopwatch.stop(&core.recorder)), charge }
     }
 }
 

@@ -16,7 +16,9 @@ impl KeptNames {
     pub(crate) fn new(names: RecordNames) -> Option<Self> {
         let size_bytes = names.size_bytes();
         let before_bytes = KEPT_BYTES.fetch_add(size_bytes, Ordering::Relaxed);
-        Some(Self(names)).filter(|_| before_bytes + size_bytes <= RECORD_NAMES_BYTES_MAX)
+        // Dropping it gives the bytes back.
+        let counted = Self(names);
+        (before_bytes + size_bytes <= RECORD_NAMES_BYTES_MAX).then_some(counted)
     }
 
     pub(crate) const fn names(&self) -> &RecordNames {

@@ -38,7 +38,7 @@ use thalweg_replica::partition::{Admitted, Appended};
 
 use super::plan::Plan;
 use super::transactional;
-use crate::append::{Item, Part, Timing, execute};
+use crate::append::{Item, Part, RecordErrors, Timing, execute};
 use crate::handlers::stepwise::Pace;
 use crate::handlers::topics;
 use crate::request::{Answer, Context, Pending, Starting, encode_small};
@@ -157,7 +157,16 @@ fn send(context: Context, body: Bytes, plan: Plan) -> Starting {
         validation.run(&context.core, &mut items).await;
         (context, response, items)
     };
-    let ordering = prepared.map(move |(context, response, items)| append(context, acks, timeout, response, items));
+    let ordering = prepared.map(move |(context, response, mut items)| {
+        // An owner charges for the refusals only once it has admitted them.
+        let mut errors = RecordErrors::default();
+        let checked = items.iter_mut().flat_map(|(_, items)| items).filter_map(|item| item.checked.as_deref_mut());
+        checked.filter_map(|checked| checked.as_mut().err()).for_each(|rejection| errors.limit(rejection));
+
+        let charge = errors.take_charge();
+        let answer = append(context, acks, timeout, response, items);
+        if charge.is_empty() { answer } else { answer.inspect(move |_| drop(charge)).boxed_local() }
+    });
     Starting::Ordering(ordering.boxed_local())
 }
 
