@@ -21,7 +21,7 @@ use thalweg_transport::{SPARE_MIN_BYTES, Secured, TlsSession, Transport, idle_ro
 
 use super::intake::Intake;
 use super::pipeline::{ReaderEnd, pipeline};
-use super::writer::{InFlight, write_answers};
+use super::writer::{Awaited, InFlight, write_answers};
 use crate::clients::placement::Placement;
 use crate::clients::{Client, ConnectionState, Origin, Software};
 use crate::cores::{Core, review_logins};
@@ -247,7 +247,7 @@ async fn read_requests(
             Starting::Ordering(ordering) => ordering.await,
         };
         client.requests_in_flight.set(client.requests_in_flight.get() + 1);
-        queue.push(InFlight { answer, memory, timeline });
+        queue.push(InFlight { answer: Awaited::new(answer, !in_order), memory, timeline });
         if in_order {
             await_answer(client, &frames.transport, &queue).await?;
         }

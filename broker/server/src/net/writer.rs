@@ -10,6 +10,7 @@ use std::time::Instant;
 use futures::future::{self, Either, LocalBoxFuture};
 use futures::{Stream, StreamExt as _, stream};
 use thalweg_protocol::Few;
+use thalweg_reactor::{spawn, yield_now};
 use thalweg_transport::Transport;
 
 use super::pipeline::WriterEnd;
@@ -22,9 +23,39 @@ use crate::timeline::{Finished, Timeline, slow_log};
 
 /// A request in flight: its future response, and the memory it holds until the response is ready.
 pub(super) struct InFlight {
-    pub(super) answer: LocalBoxFuture<'static, Answer>,
+    pub(super) answer: Awaited,
     pub(super) memory: Rc<RequestMemory>,
     pub(super) timeline: Rc<Timeline>,
+}
+
+/// The future response of a request.
+pub(super) struct Awaited {
+    answer: Option<LocalBoxFuture<'static, Answer>>,
+    /// A Produce request's batches stay with their owners after a reset, so it must go on paying for them.
+    outlasts_connection: bool,
+}
+
+impl Awaited {
+    pub(super) const fn new(answer: LocalBoxFuture<'static, Answer>, outlasts_connection: bool) -> Self {
+        Self { answer: Some(answer), outlasts_connection }
+    }
+
+    async fn answer(mut self) -> Answer {
+        let answer = self.answer.as_mut().expect("only this function takes it").await;
+        self.answer = None;
+        answer
+    }
+}
+
+impl Drop for Awaited {
+    fn drop(&mut self) {
+        let Some(answer) = self.answer.take().filter(|_| self.outlasts_connection) else { return };
+        spawn(async move {
+            yield_now().await;
+            answer.await;
+        })
+        .detach();
+    }
 }
 
 /// A request that only awaits the sending of its response.
@@ -44,7 +75,7 @@ enum Sequel {
 impl InFlight {
     async fn complete(self) -> Answered {
         let Self { answer, memory, timeline } = self;
-        let (pieces, sequel) = match answer.await {
+        let (pieces, sequel) = match answer.answer().await {
             Answer::Send(pieces) => (pieces, Sequel::Continue),
             Answer::Nothing => (Few::new(), Sequel::Continue),
             Answer::Last(pieces, why) => (pieces, Sequel::Close(why)),

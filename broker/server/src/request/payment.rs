@@ -19,6 +19,8 @@ use crate::cores::large_memory::Reserve;
 
 /// A request up to this price, and so much of the state in its response, count as the memory of their connection.
 const FREE_BYTES: usize = 128 * 1024;
+/// The same for each request that waits behind an earlier one of its connection.
+const QUEUED_FREE_BYTES: usize = 1024;
 /// A request above this price is large. It waits for other large ones, and no usual request waits for it.
 const USUAL_PRICE_MAX_BYTES: usize = 2 << 20;
 /// The second allowance of a response. Many such responses are built at once.
@@ -42,6 +44,21 @@ impl Context {
     pub async fn pay_for_request(&self, elements: usize, echoed_bytes: usize) -> Result<(), Answer> {
         let price_bytes = price_of(elements, echoed_bytes);
         if price_bytes <= FREE_BYTES { Ok(()) } else { self.pay_price(price_bytes).await }
+    }
+
+    /// Pays for a request that may wait behind earlier ones, which have used what is free. False if it must wait for
+    /// [`Self::pay_for_queued`].
+    #[inline]
+    pub(crate) fn try_pay_for_queued(&self, elements: usize) -> bool {
+        let price_bytes = price_of(elements, 0);
+        if price_bytes <= QUEUED_FREE_BYTES || self.client.requests_in_flight.get() == 0 || self.memory.is_paid() {
+            return true;
+        }
+        self.core.budgets.decoded.try_take(price_bytes).map(|permit| self.memory.cover_usual(permit)).is_some()
+    }
+
+    pub(crate) async fn pay_for_queued(&self, elements: usize) -> Result<(), Answer> {
+        if self.try_pay_for_queued(elements) { Ok(()) } else { self.pay_price(price_of(elements, 0)).await }
     }
 
     /// The box keeps this code out of each API's future.

@@ -8,7 +8,8 @@ use thalweg_testkit::{Broker, Cluster, FailingDrive, Options, eventually, have, 
 
 use crate::cluster::client::{create_topic, leader, producer, read, send};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
-use crate::consumer::Consumer;
+use crate::consumer::{Consumer, produce_request};
+use crate::wire::{Client, request_frame};
 
 const TOPIC: &str = "hangs";
 
@@ -139,4 +140,39 @@ fn a_sole_replica_keeps_serving_and_its_stop_does_not_wait_for_ever() {
     broker.kill9();
     broker.restart();
     assert_eq!(read(broker.bootstrap(), TOPIC, 0), ["before"]);
+}
+
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn waiting_requests_pay_for_their_partitions_also_after_their_connection_has_broken() {
+    const DECODED: &str = "thalweg_memory_used_bytes{core=\"0\",budget=\"decoded\"}";
+    /// All requests but the first have a topic and 99 partitions, each at 384 bytes.
+    const PRICE_BYTES: u64 = 9 * 100 * 384;
+    if !have("hanging-drive", FailingDrive::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let drive = FailingDrive::mount(dir.path());
+    let broker = Broker::start(options().cores(1).property("log.dirs", drive.path().join("data").display()));
+    create_topic(broker.bootstrap(), TOPIC, 1, 1);
+    send(&producer(broker.bootstrap()), TOPIC, 0, "before");
+
+    let mut request = produce_request(TOPIC, 0, b"waiting").with_timeout_ms(600_000);
+    let partitions = &mut request.topic_data[0].partition_data;
+    partitions.resize(99, partitions[0].clone());
+
+    let hang = drive.hang();
+    let mut client = Client::connect(broker.bootstrap());
+    assert!(client.send(&request_frame(9, &request).repeat(10)));
+    broker.await_metric(DECODED, PRICE_BYTES);
+
+    // A connection that ends within a frame gets no further responses.
+    assert!(client.send(&[0, 0]));
+    drop(client);
+    broker.await_log("closing the connection");
+    broker.await_metric("thalweg_requests_in_flight", 0);
+    assert_eq!(broker.metric(DECODED), PRICE_BYTES);
+
+    drop(hang);
+    broker.await_metric(DECODED, 0);
 }

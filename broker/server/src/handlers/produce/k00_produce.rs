@@ -46,7 +46,7 @@ use crate::timeline::find_parents;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };
 
-/// The topics and partitions of a request that is planned in one step, and needs no payment.
+/// The topics and partitions of a request that is planned in one step.
 const USUAL_ELEMENTS_MAX: usize = 320;
 
 /// Items by owner. A list suffices, because a request has few owners, usually one.
@@ -67,6 +67,11 @@ pub(crate) fn start(context: Context, body: Bytes) -> Starting {
         }
         Err(error) => return Starting::Ordered(future::ready(unreadable(&context, &error)).boxed_local()),
     };
+    let elements = request.topics.iter().map(|topic| 1 + topic.partitions.len()).sum();
+    if !context.try_pay_for_queued(elements) {
+        return Starting::Ordering(start_long(context, body).boxed_local());
+    }
+
     let mut plan = Plan::new(&request, body.len());
     for topic in request.topics {
         plan.add_topic(topic.name, topic.id, topic.partitions.len());
@@ -75,7 +80,7 @@ pub(crate) fn start(context: Context, body: Bytes) -> Starting {
     send(context, body, plan)
 }
 
-/// Like [`start`], for a request with many partitions. It pays for them, and plans them in steps.
+/// Like [`start`], for a request with many partitions, or one that waits for memory. It pays for them, and plans them in steps.
 async fn start_long(context: Context, body: Bytes) -> Pending {
     match plan_long(&context, &body).await {
         Ok(plan) => await_order(send(context, body, plan)).await,
@@ -88,6 +93,7 @@ async fn plan_long(context: &Context, body: &Bytes) -> Result<Plan, Answer> {
     let elements = checked.map_err(|error| unreadable(context, &error))?.elements();
     // The response repeats only names, and the frame's memory covers those.
     context.pay_for_request(elements, 0).await?;
+    context.pay_for_queued(elements).await?;
     yield_if_due().await;
 
     let request = ProduceBody::read(body, context.version).map_err(|error| unreadable(context, &error))?;
@@ -153,18 +159,14 @@ fn send(context: Context, body: Bytes, plan: Plan) -> Starting {
         if let Some(transaction) = transaction {
             transaction.vouch(&context, &mut response, &mut items).await;
         }
-        recompression.run(&context.core, &mut items).await;
-        validation.run(&context.core, &mut items).await;
-        (context, response, items)
-    };
-    let ordering = prepared.map(move |(context, response, mut items)| {
-        // An owner charges for the refusals only once it has admitted them.
         let mut errors = RecordErrors::default();
-        let checked = items.iter_mut().flat_map(|(_, items)| items).filter_map(|item| item.checked.as_deref_mut());
-        checked.filter_map(|checked| checked.as_mut().err()).for_each(|rejection| errors.limit(rejection));
-
-        let charge = errors.take_charge();
+        recompression.run(&context.core, &mut items, &mut errors).await;
+        validation.run(&context.core, &mut items, &mut errors).await;
+        (context, response, items, errors.take_charge())
+    };
+    let ordering = prepared.map(move |(context, response, items, charge)| {
         let answer = append(context, acks, timeout, response, items);
+        // An owner charges for the refusals only once it has admitted them.
         if charge.is_empty() { answer } else { answer.inspect(move |_| drop(charge)).boxed_local() }
     });
     Starting::Ordering(ordering.boxed_local())

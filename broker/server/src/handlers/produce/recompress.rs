@@ -84,14 +84,14 @@ impl Recompression {
     }
 
     /// Validates and recompresses the batches, and stores the results in `items`.
-    pub(super) async fn run(mut self, core: &Core, items: &mut Items) {
+    pub(super) async fn run(mut self, core: &Core, items: &mut Items, errors: &mut RecordErrors) {
         if self.is_empty() {
             return;
         }
         let now = core.wall_clock();
-        let mut checked = self.check_quick_ones(now);
+        let mut checked = self.check_quick_ones(now, errors);
         if !self.is_empty() {
-            checked.extend(self.check_apart(core, now).await);
+            checked.extend(self.check_apart(core, now, errors).await);
         }
         for Item { slot, checked: place, .. } in items.iter_mut().flat_map(|(_, items)| items) {
             *place = checked.remove(slot).map(Box::new);
@@ -99,7 +99,7 @@ impl Recompression {
     }
 
     /// Removes the batches that this core validates before its deadline.
-    fn check_quick_ones(&mut self, now: TimestampMs) -> BTreeMap<Slot, Checked> {
+    fn check_quick_ones(&mut self, now: TimestampMs, errors: &mut RecordErrors) -> BTreeMap<Slot, Checked> {
         let glance = GlanceTime::begin();
         let is_late = || glance.is_over();
         let mut all = BTreeMap::new();
@@ -107,9 +107,10 @@ impl Recompression {
             if batch.gets_other_codec || batch.records.len() > RECOMPRESSED_MAX_BYTES || is_late() {
                 return true;
             }
-            let checked = validate_until(&batch.records, &batch.rules, now, Some(&is_late));
+            let mut checked = validate_until(&batch.records, &batch.rules, now, Some(&is_late));
             let is_interrupted = checked.as_ref().is_err_and(|rejection| rejection.code == ErrorCode::RequestTimedOut);
             if !is_interrupted {
+                checked.as_mut().err().into_iter().for_each(|rejection| errors.limit(rejection));
                 all.insert(batch.slot, checked);
             }
             is_interrupted
@@ -117,24 +118,27 @@ impl Recompression {
         all
     }
 
-    async fn check_apart(self, core: &Core, now: TimestampMs) -> BTreeMap<Slot, Checked> {
+    async fn check_apart(self, core: &Core, now: TimestampMs, errors: &mut RecordErrors) -> BTreeMap<Slot, Checked> {
         let turn = core.budgets.recompressions.take(1).await;
         let (done, checked) = futures::channel::oneshot::channel();
+        let mut lent = std::mem::take(errors);
         // The thread keeps running after a client disconnects, so a detached task holds the permit.
         spawn(async move {
-            let _ = done.send(unblock(move || self.check(now)).await);
+            let _ = done.send(unblock(move || (self.check(now, &mut lent), lent)).await);
             drop(turn);
         })
         .detach();
-        checked.await.unwrap_or_default()
+
+        let (checked, returned) = checked.await.unwrap_or_default();
+        *errors = returned;
+        checked
     }
 
     /// The results may outgrow the request by a limit. Further batches are left to their owners, which hold one result
     /// at a time, or to the producer's retry.
-    fn check(self, now: TimestampMs) -> BTreeMap<Slot, Checked> {
+    fn check(self, now: TimestampMs, errors: &mut RecordErrors) -> BTreeMap<Slot, Checked> {
         let mut all = BTreeMap::new();
         let mut growth_bytes = 0;
-        let mut errors = RecordErrors::default();
         for Batch { slot, records, rules, suits_owner, .. } in self.batches {
             if growth_bytes < RECOMPRESSED_MAX_BYTES {
                 let mut checked = validate_produced(&records, &rules, now);

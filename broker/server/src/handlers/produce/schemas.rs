@@ -52,9 +52,9 @@ impl Validation {
     }
 
     /// Stores the refusals in `items`.
-    pub(super) async fn run(self, core: &Core, items: &mut Items) {
+    pub(super) async fn run(self, core: &Core, items: &mut Items, errors: &mut RecordErrors) {
         let Some(registry) = core.shared.services.hooks.registry.get() else { return };
-        let errors = &RefCell::new(RecordErrors::default());
+        let errors = &RefCell::new(errors);
         let has_timed_out = &Cell::new(false);
         let validate = |(slot, batch, bytes_max)| async move {
             // The waits of further batches would add up.
