@@ -118,6 +118,12 @@ impl Permit {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
+
+    /// Adds memory that is in use already, even beyond the budget. Others then wait until it is returned.
+    pub fn overdraw(&mut self, bytes: usize) {
+        self.budget.used.update(|used| used + bytes);
+        self.bytes += bytes;
+    }
 }
 
 impl Drop for Permit {

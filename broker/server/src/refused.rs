@@ -7,6 +7,10 @@ use thalweg_protocol::{ErrorCode, StrBytes, shorten};
 
 /// Bounds a message that a library has built from a client's text. The broker's own messages use `Quoted`.
 const MESSAGE_MAX_BYTES: usize = 1024;
+/// The price of a request's element covers a message of this size.
+pub(crate) const SHORT_MESSAGE_BYTES: usize = 80;
+/// The longer messages of one list. Further ones are shortened.
+pub(crate) const LONG_MESSAGES_BYTES: usize = 128 * 1024;
 
 /// The code of a change of settings that another has overtaken.
 pub(crate) const SETTINGS_CHANGED: ErrorCode = ErrorCode::InvalidUpdateVersion;

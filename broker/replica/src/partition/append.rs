@@ -1,5 +1,6 @@
 //! The produce path: validates a batch and its producer's sequence, assigns offsets and proposes the batch to Raft.
 
+use std::collections::VecDeque;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
@@ -321,7 +322,7 @@ impl Partition {
         // Acks resolve in order, so this one queues if others are waiting.
         match self.fate(&ack).filter(|_| self.acks.is_empty()) {
             Some(fate) => drop(ack.sender.send(fate)),
-            None => self.acks.push_back(ack),
+            None => push_awaited(&mut self.acks, ack, |ack| !ack.sender.is_canceled()),
         }
         receiver
     }
@@ -329,7 +330,8 @@ impl Partition {
     /// Resolves once the last entry is durable here.
     fn await_written(&mut self) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let ((sender, receiver), index) = (oneshot::channel(), self.log.borrow().last_index());
-        self.written_acks.push_back(WrittenAck { index, sender: Some(sender), stamp: None });
+        let is_awaited = |ack: &WrittenAck| ack.sender.as_ref().is_none_or(|sender| !sender.is_canceled());
+        push_awaited(&mut self.written_acks, WrittenAck { index, sender: Some(sender), stamp: None }, is_awaited);
         receiver
     }
 
@@ -361,4 +363,13 @@ fn explain(code: ErrorCode) -> &'static str {
 
 fn reject(code: ErrorCode, message: &str) -> Produced {
     Produced::Rejected(ProduceRejection::new(code, message))
+}
+
+/// Drops the acks of requests that have timed out before the queue grows. A repeated batch adds an ack, and no record.
+fn push_awaited<T>(acks: &mut VecDeque<T>, ack: T, is_awaited: impl Fn(&T) -> bool) {
+    if acks.len() == acks.capacity() {
+        acks.retain(is_awaited);
+        acks.reserve(acks.len());
+    }
+    acks.push_back(ack);
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use thalweg_protocol::records::ProduceRejection;
 use thalweg_protocol::shorten;
 
-use crate::request::{LONG_MESSAGES_BYTES, SHORT_MESSAGE_BYTES};
+use crate::refused::{LONG_MESSAGES_BYTES, SHORT_MESSAGE_BYTES};
 
 /// A compressed record takes a byte or two, and its error a hundred.
 const RECORD_ERRORS_MAX: usize = 1000;

@@ -247,7 +247,7 @@ async fn read_requests(
             Starting::Ordering(ordering) => ordering.await,
         };
         client.requests_in_flight.set(client.requests_in_flight.get() + 1);
-        queue.push(InFlight { answer: Awaited::new(answer, !in_order), memory, timeline });
+        queue.push(InFlight { answer: Awaited::new(answer, memory, !in_order), timeline });
         if in_order {
             await_answer(client, &frames.transport, &queue).await?;
         }

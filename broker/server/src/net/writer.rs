@@ -18,38 +18,43 @@ use super::response::Response;
 use super::slow_reader::{SlowReader, Unsent};
 use crate::clients::Client;
 use crate::cores::Core;
-use crate::request::{Answer, RequestMemory};
+use crate::request::{Answer, RequestMemory, ResponseMemory};
 use crate::timeline::{Finished, Timeline, slow_log};
 
 /// A request in flight: its future response, and the memory it holds until the response is ready.
 pub(super) struct InFlight {
     pub(super) answer: Awaited,
-    pub(super) memory: Rc<RequestMemory>,
     pub(super) timeline: Rc<Timeline>,
 }
 
-/// The future response of a request.
 pub(super) struct Awaited {
+    /// `None` once it has ended.
     answer: Option<LocalBoxFuture<'static, Answer>>,
+    memory: Rc<RequestMemory>,
     /// A Produce request's batches stay with their owners after a reset, so it must go on paying for them.
     outlasts_connection: bool,
 }
 
 impl Awaited {
-    pub(super) const fn new(answer: LocalBoxFuture<'static, Answer>, outlasts_connection: bool) -> Self {
-        Self { answer: Some(answer), outlasts_connection }
+    pub(super) const fn new(
+        answer: LocalBoxFuture<'static, Answer>,
+        memory: Rc<RequestMemory>,
+        outlasts_connection: bool,
+    ) -> Self {
+        Self { answer: Some(answer), memory, outlasts_connection }
     }
 
-    async fn answer(mut self) -> Answer {
-        let answer = self.answer.as_mut().expect("only this function takes it").await;
+    async fn answer(mut self) -> (Answer, ResponseMemory) {
+        let answer = self.answer.as_mut().expect("only this function and the drop take it").await;
         self.answer = None;
-        answer
+        (answer, self.memory.release())
     }
 }
 
 impl Drop for Awaited {
     fn drop(&mut self) {
         let Some(answer) = self.answer.take().filter(|_| self.outlasts_connection) else { return };
+        self.memory.pay_without_connection();
         spawn(async move {
             yield_now().await;
             answer.await;
@@ -74,8 +79,9 @@ enum Sequel {
 
 impl InFlight {
     async fn complete(self) -> Answered {
-        let Self { answer, memory, timeline } = self;
-        let (pieces, sequel) = match answer.answer().await {
+        let Self { answer, timeline } = self;
+        let (answer, memory) = answer.answer().await;
+        let (pieces, sequel) = match answer {
             Answer::Send(pieces) => (pieces, Sequel::Continue),
             Answer::Nothing => (Few::new(), Sequel::Continue),
             Answer::Last(pieces, why) => (pieces, Sequel::Close(why)),
@@ -83,7 +89,7 @@ impl InFlight {
             Answer::NotYet => (Few::new(), Sequel::CloseSilently),
         };
         timeline.set_ready(Instant::now);
-        Answered { response: Response::new(pieces, memory.release()), sequel, timeline }
+        Answered { response: Response::new(pieces, memory), sequel, timeline }
     }
 }
 

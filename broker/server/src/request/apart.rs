@@ -25,14 +25,10 @@ use super::{Allowance, Context};
 use crate::audit::Entry;
 use crate::clients::Origin;
 use crate::cores::{Requester, Shared};
-use crate::refused::Refused;
+use crate::refused::{LONG_MESSAGES_BYTES, Refused, SHORT_MESSAGE_BYTES};
 
 /// A core does so much work itself. An item takes some microseconds, like an ACL in a response or a denial.
 const ITEMS_ON_CORE_MAX: usize = 128;
-/// The price of a request's element covers a message of this size.
-pub(crate) const SHORT_MESSAGE_BYTES: usize = 80;
-/// The longer messages of one list. Further ones are shortened.
-pub(crate) const LONG_MESSAGES_BYTES: usize = 128 * 1024;
 
 /// The metadata, the settings and the client of a request at one moment. Any thread can use it.
 pub struct View {

@@ -2,10 +2,14 @@
 
 use std::cell::{Cell, RefCell};
 
+use thalweg_model::limits::ELEMENT_PRICE_BYTES;
 use thalweg_reactor::{Budget, Permit};
 
 use super::{Allowance, Loan};
 use crate::cores::large_memory::Share;
+
+/// The tasks of a request without a connection, and the receive buffer that its frame keeps.
+const ORPHAN_BYTES: usize = 8 << 10;
 
 /// A request's budget permits, shared by the connection and the handler.
 pub struct RequestMemory {
@@ -123,6 +127,16 @@ impl RequestMemory {
         if let Some(large) = self.large.borrow_mut().as_mut() {
             large.request = None;
         }
+    }
+
+    /// The request outlasts its connection, so its frame's permit now covers what counted as the connection's memory.
+    pub(crate) fn pay_without_connection(&self) {
+        let unpaid_elements = if self.is_paid() { 0 } else { self.size.get().elements };
+        let mut received = self.received.take();
+        if let Some(permit) = &mut received {
+            permit.overdraw(ORPHAN_BYTES + unpaid_elements * ELEMENT_PRICE_BYTES);
+        }
+        self.received.set(received);
     }
 
     /// Passes the reservation of the response's records to the connection.

@@ -21,7 +21,6 @@ use thalweg_protocol::{DecodeError, Encodable, ErrorCode, ErrorCodes, HeaderVers
 pub use self::allowance::{Allowance, OverBudget};
 pub use self::answer::{Answer, Pending, Starting, encode, encode_small};
 pub use self::apart::View;
-pub(crate) use self::apart::{LONG_MESSAGES_BYTES, SHORT_MESSAGE_BYTES};
 pub(crate) use self::loan::{Loan, PartitionShare};
 pub use self::memory::RequestMemory;
 pub(crate) use self::memory::{LargeShares, ResponseMemory};

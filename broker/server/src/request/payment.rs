@@ -50,6 +50,7 @@ impl Context {
     /// [`Self::pay_for_queued`].
     #[inline]
     pub(crate) fn try_pay_for_queued(&self, elements: usize) -> bool {
+        self.memory.size.set(BodySize { elements, bytes: 0 });
         let price_bytes = price_of(elements, 0);
         if price_bytes <= QUEUED_FREE_BYTES || self.client.requests_in_flight.get() == 0 || self.memory.is_paid() {
             return true;

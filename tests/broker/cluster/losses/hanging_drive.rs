@@ -171,6 +171,7 @@ fn waiting_requests_pay_for_their_partitions_also_after_their_connection_has_bro
     drop(client);
     broker.await_log("closing the connection");
     broker.await_metric("thalweg_requests_in_flight", 0);
+    soon(|| (broker.metric("thalweg_request_memory_bytes") > 10 * 8192 + 100 * 384).then_some(()));
     assert_eq!(broker.metric(DECODED), PRICE_BYTES);
 
     drop(hang);

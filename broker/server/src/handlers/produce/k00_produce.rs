@@ -160,14 +160,17 @@ fn send(context: Context, body: Bytes, plan: Plan) -> Starting {
             transaction.vouch(&context, &mut response, &mut items).await;
         }
         let mut errors = RecordErrors::default();
-        recompression.run(&context.core, &mut items, &mut errors).await;
+        let growth = recompression.run(&context.core, &mut items, &mut errors).await;
         validation.run(&context.core, &mut items, &mut errors).await;
-        (context, response, items, errors.take_charge())
+        (context, response, items, errors.take_charge(), growth)
     };
-    let ordering = prepared.map(move |(context, response, items, charge)| {
+    let ordering = prepared.map(move |(context, response, items, charge, growth)| {
         let answer = append(context, acks, timeout, response, items);
-        // An owner charges for the refusals only once it has admitted them.
-        if charge.is_empty() { answer } else { answer.inspect(move |_| drop(charge)).boxed_local() }
+        if charge.is_empty() && growth.is_none() {
+            return answer;
+        }
+        // The results may wait for their owners' admission.
+        answer.inspect(move |_| drop((charge, growth))).boxed_local()
     });
     Starting::Ordering(ordering.boxed_local())
 }
@@ -226,7 +229,9 @@ async fn finish(
     // The parts of other cores proceed without being polled, and this core's has its own deadline.
     let mut done = Few::new();
     for part in parts {
-        done.extend(part.await);
+        // Its partitions have no error yet, and nobody knows whether it has appended their batches.
+        let Ok(part) = part.await else { return Answer::Close("a partition's core has stopped".to_owned()) };
+        done.push(part);
     }
     if let Some(slowest) = done.iter().max_by_key(|part| part.timing.map(|timing| timing.done)) {
         slowest.group.into_iter().for_each(|group| context.timeline.set_partition(group));

@@ -15,7 +15,7 @@ use thalweg_protocol::records::{
     BatchRules, BatchView, Compression, ProduceRejection, validate_produced, validate_until,
 };
 use thalweg_protocol::{ErrorCode, TimestampMs};
-use thalweg_reactor::{spawn, unblock};
+use thalweg_reactor::{Permit, spawn, unblock};
 use thalweg_replica::partition::Checked;
 use thalweg_service::hooks::GlanceTime;
 
@@ -24,6 +24,12 @@ use crate::append::{Item, RecordErrors};
 use crate::cores::Core;
 
 type Slot = (usize, usize);
+
+struct Results {
+    checked: BTreeMap<Slot, Checked>,
+    /// Beyond the batches' sizes in the request.
+    growth_bytes: usize,
+}
 
 /// The batches of one request that their owners do not validate.
 #[derive(Default)]
@@ -83,22 +89,28 @@ impl Recompression {
         self.batches.is_empty()
     }
 
-    /// Validates and recompresses the batches, and stores the results in `items`.
-    pub(super) async fn run(mut self, core: &Core, items: &mut Items, errors: &mut RecordErrors) {
+    /// Validates and recompresses the batches, and stores the results in `items`. The permit covers their growth.
+    pub(super) async fn run(mut self, core: &Core, items: &mut Items, errors: &mut RecordErrors) -> Option<Permit> {
         if self.is_empty() {
-            return;
+            return None;
         }
         let now = core.wall_clock();
         let mut checked = self.check_quick_ones(now, errors);
+        let mut permit = None;
         if !self.is_empty() {
-            checked.extend(self.check_apart(core, now, errors).await);
+            let (apart, turn) = self.check_apart(core, now, errors).await;
+            checked.extend(apart.checked);
+            // Without room, further requests wait for this one's turn.
+            permit =
+                (apart.growth_bytes > 0).then(|| core.budgets.decoded.try_take(apart.growth_bytes).unwrap_or(turn));
         }
         for Item { slot, checked: place, .. } in items.iter_mut().flat_map(|(_, items)| items) {
             *place = checked.remove(slot).map(Box::new);
         }
+        permit
     }
 
-    /// Removes the batches that this core validates before its deadline.
+    /// Removes the batches that this core validates before its deadline, unless they grow.
     fn check_quick_ones(&mut self, now: TimestampMs, errors: &mut RecordErrors) -> BTreeMap<Slot, Checked> {
         let glance = GlanceTime::begin();
         let is_late = || glance.is_over();
@@ -108,35 +120,40 @@ impl Recompression {
                 return true;
             }
             let mut checked = validate_until(&batch.records, &batch.rules, now, Some(&is_late));
-            let is_interrupted = checked.as_ref().is_err_and(|rejection| rejection.code == ErrorCode::RequestTimedOut);
-            if !is_interrupted {
+            let is_left = match &checked {
+                Ok(valid) => valid.bytes.len() > batch.records.len(),
+                Err(rejection) => rejection.code == ErrorCode::RequestTimedOut,
+            };
+            if !is_left {
                 checked.as_mut().err().into_iter().for_each(|rejection| errors.limit(rejection));
                 all.insert(batch.slot, checked);
             }
-            is_interrupted
+            is_left
         });
         all
     }
 
-    async fn check_apart(self, core: &Core, now: TimestampMs, errors: &mut RecordErrors) -> BTreeMap<Slot, Checked> {
+    /// Returns the turn with the results.
+    async fn check_apart(self, core: &Core, now: TimestampMs, errors: &mut RecordErrors) -> (Results, Permit) {
         let turn = core.budgets.recompressions.take(1).await;
-        let (done, checked) = futures::channel::oneshot::channel();
+        let (done, outcome) = futures::channel::oneshot::channel();
         let mut lent = std::mem::take(errors);
         // The thread keeps running after a client disconnects, so a detached task holds the permit.
         spawn(async move {
-            let _ = done.send(unblock(move || (self.check(now, &mut lent), lent)).await);
-            drop(turn);
+            let checked = unblock(move || (self.check(now, &mut lent), lent)).await;
+            let _ = done.send((checked, turn));
         })
         .detach();
 
-        let (checked, returned) = checked.await.unwrap_or_default();
+        // Only the end of the reactor drops the task, and this future with it.
+        let Ok(((results, returned), turn)) = outcome.await else { return std::future::pending().await };
         *errors = returned;
-        checked
+        (results, turn)
     }
 
     /// The results may outgrow the request by a limit. Further batches are left to their owners, which hold one result
     /// at a time, or to the producer's retry.
-    fn check(self, now: TimestampMs, errors: &mut RecordErrors) -> BTreeMap<Slot, Checked> {
+    fn check(self, now: TimestampMs, errors: &mut RecordErrors) -> Results {
         let mut all = BTreeMap::new();
         let mut growth_bytes = 0;
         for Batch { slot, records, rules, suits_owner, .. } in self.batches {
@@ -152,6 +169,6 @@ impl Recompression {
                 all.insert(slot, Err(ProduceRejection::new(ErrorCode::RequestTimedOut, why)));
             }
         }
-        all
+        Results { checked: all, growth_bytes }
     }
 }
