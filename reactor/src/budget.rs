@@ -70,7 +70,7 @@ impl Budget {
             return permit;
         }
         let (sender, receiver) = oneshot::channel();
-        self.inner.waiting.borrow_mut().push_back((bytes, sender));
+        self.inner.enqueue(bytes, sender);
         match receiver.await {
             Ok(permit) => permit,
             // Unreachable: the budget holds the sender, and lives as long as `self`.
@@ -88,6 +88,17 @@ impl Inner {
         }
         self.used.set(demand);
         Some(Permit { budget: Rc::clone(self), bytes })
+    }
+
+    /// Drops the cancelled waiters before the queue grows, because a permit may be held for long.
+    fn enqueue(&self, bytes: usize, sender: oneshot::Sender<Permit>) {
+        let mut waiting = self.waiting.borrow_mut();
+        if waiting.len() == waiting.capacity() {
+            waiting.retain(|(_, sender)| !sender.is_canceled());
+            let left = waiting.len();
+            waiting.reserve(left);
+        }
+        waiting.push_back((bytes, sender));
     }
 
     fn free(&self) -> usize {
@@ -139,6 +150,14 @@ mod tests {
     use futures::FutureExt as _;
 
     use super::*;
+
+    #[test]
+    fn cancelled_waiters_do_not_pile_up() {
+        let budget = Budget::new(1);
+        let _held = budget.try_take(1);
+        (0..1000).for_each(|_| assert!(budget.take(1).now_or_never().is_none()));
+        assert!(budget.inner.waiting.borrow().len() <= 8);
+    }
 
     #[test]
     fn waiters_follow_a_change_of_the_total() {

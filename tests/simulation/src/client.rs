@@ -154,11 +154,11 @@ impl Client {
                 return Ok(appended.is_ok().then(|| (offset, partition.await_all())));
             }
             What::Batch { bytes, .. } => match partition.produce(host, Sent::new(bytes), host.now_dated(now)) {
-                Produced::Pending(appended, receiver) => {
+                Produced::Pending(appended, receiver) | Produced::Retried(appended, receiver, None) => {
                     host.store.wal().flush();
                     return Ok(Some((appended.base_offset.0, receiver)));
                 }
-                Produced::Retried(..) => unreachable!("the batch has no connection"),
+                Produced::Retried(.., Some(_)) => unreachable!("the batch has no connection"),
                 Produced::Rejected(rejection) => rejection.code,
             },
             What::End(marker) => {

@@ -214,8 +214,10 @@ impl Transactor {
                     let (records, now) = (batch(producer, &text), core.now_dated(core.clock.get().wall));
                     let sent = Sent::new(&records);
                     match partition.borrow_mut().produce(core, sent, now) {
-                        Produced::Pending(appended, answer) => part.waits = Some((appended.base_offset.0, answer)),
-                        Produced::Retried(..) => unreachable!("the batch has no connection"),
+                        Produced::Pending(appended, answer) | Produced::Retried(appended, answer, None) => {
+                            part.waits = Some((appended.base_offset.0, answer));
+                        }
+                        Produced::Retried(.., Some(_)) => unreachable!("the batch has no connection"),
                         // It was fenced meanwhile.
                         Produced::Rejected(refused) if refused.code == ErrorCode::InvalidProducerEpoch => {
                             self.begin(None);

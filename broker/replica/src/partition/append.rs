@@ -68,8 +68,8 @@ pub struct Appended {
 pub enum Produced {
     /// The batch was appended. The receiver resolves once its `acks` are satisfied.
     Pending(Appended, oneshot::Receiver<Result<(), ErrorCode>>),
-    /// Like `Pending`, for a duplicate with [`Sent::connected_at`]. Its comparison must succeed too.
-    Retried(Appended, oneshot::Receiver<Result<(), ErrorCode>>, Box<Retry>),
+    /// Like `Pending`, for a duplicate. With [`Sent::connected_at`] it has a comparison, which must succeed too.
+    Retried(Appended, oneshot::Receiver<Result<(), ErrorCode>>, Option<Box<Retry>>),
     Rejected(ProduceRejection),
 }
 
@@ -130,13 +130,8 @@ impl Partition {
             SequenceCheck::Duplicate { base_offset, timestamp } => {
                 let end = base_offset.plus(i64::from(valid.header.last_offset_delta) + 1);
                 let (appended, ack) = (self.original(base_offset, timestamp), self.await_acks(acks, end));
-                return match connected_at {
-                    Some(_) => {
-                        let retry = self.retry_of(base_offset..end, records, &valid.header);
-                        Produced::Retried(appended, ack, Box::new(retry))
-                    }
-                    None => Produced::Pending(appended, ack),
-                };
+                let retry = connected_at.map(|_| Box::new(self.retry_of(base_offset..end, records, &valid.header)));
+                return Produced::Retried(appended, ack, retry);
             }
             SequenceCheck::Reject(code) => return reject(code, explain(code)),
         }

@@ -106,14 +106,18 @@ pub(crate) fn execute(
     let (began, (sender, part)) = (Instant::now(), oneshot::channel());
     // A task of its own, because the connection polls a request only after it has answered the earlier ones.
     let queued = async move {
-        let leads_any = || items.as_slice().iter().any(|item| core.replicas.leads(item.group));
-        let turn = core.replicas.admission.wait(&core.store, began + timeout.max(ADMISSION_TIME_MIN), leads_any).await;
+        let (admission, deadline) = (&core.replicas.admission, began + timeout.max(ADMISSION_TIME_MIN));
+        let leads_any = |items: &[Item]| items.iter().any(|item| core.replicas.leads(item.group));
+        let turn = admission.wait(&core.store, deadline, || leads_any(items.as_slice())).await;
+        let mut has_room = turn.is_some();
         while items.len() > 0 {
-            // The turn keeps later requests behind this one.
+            // The turn keeps later requests behind this one. Its own batches may decompress to more than the room.
             if !slices.is_empty() {
                 yield_now().await;
+                has_room =
+                    has_room && admission.await_room(&core.store, deadline, || leads_any(items.as_slice())).await;
             }
-            let admitted = if turn.is_some() && !core.shared.is_stopping() { admitted } else { Admitted::Never };
+            let admitted = if has_room && !core.shared.is_stopping() { admitted } else { Admitted::Never };
             let time_left = timeout.saturating_sub(began.elapsed());
             slices.push(append_slice(core.clone(), &mut items, acks, time_left, admitted, &mut errors));
         }
@@ -180,10 +184,10 @@ fn append_slice(
             let result = match produced {
                 Err(code) => Err(rejection(code)),
                 Ok(Produced::Rejected(rejection)) => Err(rejection),
-                Ok(Produced::Pending(appended, commit)) => {
+                Ok(Produced::Pending(appended, commit) | Produced::Retried(appended, commit, None)) => {
                     committed(commit, deadline).await.map(|()| appended).map_err(rejection)
                 }
-                Ok(Produced::Retried(appended, commit, retry)) => {
+                Ok(Produced::Retried(appended, commit, Some(retry))) => {
                     // Boxed, because the usual request would carry this future's bytes.
                     Box::pin(confirm(&core, commit, retry, deadline)).await.map(|()| appended)
                 }

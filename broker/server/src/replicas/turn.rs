@@ -100,7 +100,7 @@ impl Core {
     pub(crate) fn time_write(&self, completion: &Completion) {
         let wal = self.store.wal();
         self.replicas.timed_writes.borrow_mut().push_back((wal.last_required(), completion.stamp()));
-        // A duplicate batch needs no write.
+        // The write may have ended already.
         self.complete_timed_writes(wal.durable());
     }
 

@@ -158,13 +158,13 @@ impl Producer<'_> {
 
         match produced {
             Produced::Rejected(rejection) => Ok(rejection.code),
-            Produced::Pending(appended, answer) => {
+            Produced::Pending(appended, answer) | Produced::Retried(appended, answer, None) => {
                 if appended.base_offset == end {
                     self.appended.push(batch.clone());
                 }
                 Ok(self.wait_for(answer)?.err().unwrap_or(ErrorCode::None))
             }
-            Produced::Retried(_, answer, retry) => {
+            Produced::Retried(_, answer, Some(retry)) => {
                 if let Err(code) = self.wait_for(answer)? {
                     return Ok(code);
                 }

@@ -124,7 +124,9 @@ impl SimSite {
         let work = move |core: SimCore, _| async move {
             let produced =
                 core.replicas.with(group, |it| it.produce(&core, Sent::new(&batch), core.now_dated(core.timestamp())));
-            let Some(Produced::Pending(_, committed)) = produced else { return Err(unanswered()) };
+            let Some(Produced::Pending(_, committed) | Produced::Retried(_, committed, None)) = produced else {
+                return Err(unanswered());
+            };
             committed.await.ok().and_then(Result::ok).ok_or_else(unanswered)
         };
         self.call(self.site, move |run| run.leader(group), work).await

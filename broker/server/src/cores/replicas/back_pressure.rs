@@ -37,24 +37,24 @@ impl Admission {
     /// The wait also ends once the core leads none of the request's partitions. A hanging drive never makes room, and
     /// the producer must turn to the next leader.
     pub(crate) async fn wait(&self, store: &Store, deadline: Instant, leads_any: impl Fn() -> bool) -> Option<Permit> {
-        let admitted = async {
-            let turn = self.turn.take(1).await;
+        let turn = unless_late(self.turn.take(1), deadline, &leads_any).await?;
+        self.await_room(store, deadline, leads_any).await.then_some(turn)
+    }
+
+    /// For the request that has the turn. It gives up as [`Self::wait`] does.
+    pub(crate) async fn await_room(&self, store: &Store, deadline: Instant, leads_any: impl Fn() -> bool) -> bool {
+        let room = async {
             while !store.has_room_for_producers() {
                 self.room.wait(self.room.count()).await;
             }
-            turn
-        };
-        let deposed = async {
-            while leads_any() {
-                sleep(LEADER_CHECK_INTERVAL).await;
-            }
         };
 
-        let time_max = deadline.saturating_duration_since(Instant::now());
-        match within(time_max, select(pin!(admitted), pin!(deposed))).await? {
-            Either::Left((turn, _)) => Some(turn),
-            Either::Right(_) => None,
+        let has_room = unless_late(room, deadline, leads_any).await.is_some();
+        if !has_room {
+            // Only this drops the waker.
+            self.room.raise();
         }
+        has_room
     }
 
     /// Called when memory may have been freed.
@@ -62,5 +62,19 @@ impl Admission {
         if !self.is_idle() && store.has_room_for_producers() {
             self.room.raise();
         }
+    }
+}
+
+async fn unless_late<T>(work: impl Future<Output = T>, deadline: Instant, leads_any: impl Fn() -> bool) -> Option<T> {
+    let deposed = async {
+        while leads_any() {
+            sleep(LEADER_CHECK_INTERVAL).await;
+        }
+    };
+
+    let time_max = deadline.saturating_duration_since(Instant::now());
+    match within(time_max, select(pin!(work), pin!(deposed))).await? {
+        Either::Left((outcome, _)) => Some(outcome),
+        Either::Right(_) => None,
     }
 }
