@@ -43,6 +43,7 @@ pub(crate) fn the_first_batch_goes_first() {
     add_missing_replica(&mut cluster, &[&TOPIC]);
     set_minimum(cluster.node(1), &TOPIC, 2);
     assert_eq!(produce(&mut client, 0), (NOT_ENOUGH_REPLICAS, -1));
+    cluster.node(1).await_metric("thalweg_state_memory_bytes{kind=\"producers\"}", 128);
     set_minimum(cluster.node(1), &TOPIC, 1);
     assert_eq!(produce(&mut client, 1), (OUT_OF_ORDER_SEQUENCE_NUMBER, -1));
     assert_eq!(produce(&mut client, 0), (NONE, 0));

@@ -89,17 +89,17 @@ impl Partition {
         let checks = self.check_linked(records, now).and_then(|()| self.check_writable(core, acks));
         let checks = checks.and_then(|()| self.check_forked(records));
         if let Err(rejection) = checks.and_then(|()| self.check_memory(core, admitted)) {
-            return self.turn_away(records, rejection);
+            return self.turn_away(core, records, rejection);
         }
         if self.verifications.is_forgotten(guard) {
             let why = "leadership changed during transaction verification";
-            return self.turn_away(records, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
+            return self.turn_away(core, records, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
         }
         let checked = checked.map(|checked| checked.map(|valid| valid.appended_at(now.date)));
         let valid = match checked.unwrap_or_else(|| validate_produced(records, &self.rules, now.date)) {
             Ok(valid) => valid,
             Err(rejection) if rejection.code == ErrorCode::RequestTimedOut => {
-                return self.turn_away(records, rejection);
+                return self.turn_away(core, records, rejection);
             }
             Err(rejection) => return Produced::Rejected(rejection),
         };
@@ -110,12 +110,12 @@ impl Partition {
         if !self.knows_producer(&valid.header) {
             if !core.has_room_for_producer() {
                 let why = "the node has no memory for more idempotent producers; raise thalweg.state.memory.bytes";
-                return self.turn_away(records, ProduceRejection::new(ErrorCode::ThrottlingQuotaExceeded, why));
+                return self.turn_away(core, records, ProduceRejection::new(ErrorCode::ThrottlingQuotaExceeded, why));
             }
             let first_sequence = self.turned_away.first_sequence(&valid.header, self.log.borrow().instant());
             if first_sequence.is_none() && self.may_overtake(&valid.header, admitted) {
                 let why = "the producer's earlier batches may have gone to a previous leader: send them in order";
-                return self.turn_away(records, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
+                return self.turn_away(core, records, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
             }
             claim.lowest_sequence = claim.lowest_sequence.into_iter().chain(first_sequence).min();
         }
@@ -145,7 +145,7 @@ impl Partition {
         if let Err(error) = self.propose_batch(core, valid.bytes, is_cached.then_some(now.monotonic)) {
             // The cause may be temporary: a leadership transfer that can still fail, or too much uncommitted data.
             let rejection = ProduceRejection::new(ErrorCode::NotLeaderOrFollower, error.to_string());
-            return self.turn_away(records, rejection);
+            return self.turn_away(core, records, rejection);
         }
         if valid.header.attributes.is_transactional() {
             self.verifications.end(valid.header.producer_id);
@@ -179,11 +179,13 @@ impl Partition {
     }
 
     /// Rejects a batch for a temporary reason, and remembers the sequence of an unknown producer.
-    fn turn_away(&mut self, records: &Bytes, rejection: ProduceRejection) -> Produced {
+    fn turn_away(&mut self, core: &impl Host, records: &Bytes, rejection: ProduceRejection) -> Produced {
         if let Ok(header) = BatchHeader::parse(records)
             && !self.knows_producer(&header)
+            && (self.turned_away.has(header.producer_id) || self.has_room_for_newcomer(core))
         {
             self.turned_away.note(&header, self.log.borrow().instant());
+            self.note_newcomer();
         }
         Produced::Rejected(rejection)
     }

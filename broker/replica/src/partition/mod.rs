@@ -20,6 +20,7 @@ mod host;
 mod in_sync;
 mod log_start;
 mod mirror;
+mod newcomers;
 mod proof;
 mod read;
 pub mod remote;

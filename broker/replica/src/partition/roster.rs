@@ -5,6 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use thalweg_raft_types::{GroupId, RaftIndex};
 
@@ -17,6 +18,9 @@ pub struct Roster {
     /// The partitions for which [`Partition::take_work`] has anything.
     pub(super) worked: RefCell<BTreeSet<GroupId>>,
     producers: Cell<usize>,
+    /// The partitions that have turned away producers, or are verifying some.
+    with_newcomers: RefCell<BTreeSet<GroupId>>,
+    newcomers: Cell<usize>,
 }
 
 /// One partition's part of the roster.
@@ -26,6 +30,8 @@ pub(super) struct Listing {
     /// The log's last entry at the previous visit, if the partition has had one.
     visited_at: Option<RaftIndex>,
     producers: usize,
+    newcomers: usize,
+    pub(super) newcomer_seen_at: Option<Instant>,
 }
 
 impl Roster {
@@ -42,6 +48,15 @@ impl Roster {
     /// The producers of all partitions, as of their last visits.
     pub fn producers(&self) -> usize {
         self.producers.get()
+    }
+
+    /// The producers that partitions have turned away or are verifying. Some may have ended since the last review.
+    pub fn newcomers(&self) -> usize {
+        self.newcomers.get()
+    }
+
+    pub(crate) fn with_newcomers(&self) -> Vec<GroupId> {
+        self.with_newcomers.borrow().iter().copied().collect()
     }
 }
 
@@ -83,8 +98,19 @@ impl Partition {
 
     pub(super) fn leave_roster(&mut self) {
         self.count_producers(0);
+        self.count_newcomers(0);
         self.roster.active.borrow_mut().remove(&self.group);
         self.roster.worked.borrow_mut().remove(&self.group);
+    }
+
+    pub(super) fn count_newcomers(&mut self, count: usize) {
+        let before = std::mem::replace(&mut self.listing.newcomers, count);
+        self.roster.newcomers.update(|sum| sum - before + count);
+        if count == 0 {
+            self.roster.with_newcomers.borrow_mut().remove(&self.group);
+        } else if before == 0 {
+            self.roster.with_newcomers.borrow_mut().insert(self.group);
+        }
     }
 
     fn count_producers(&mut self, count: usize) {

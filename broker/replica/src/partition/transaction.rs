@@ -14,7 +14,7 @@ use super::{Host, Partition};
 
 impl Partition {
     /// Returns the guard for verifying a batch with the coordinator, or `None` if the transaction is already open here.
-    pub fn begin_transaction(&mut self, beginning: Beginning) -> Result<Option<Guard>, ErrorCode> {
+    pub fn begin_transaction(&mut self, core: &impl Host, beginning: Beginning) -> Result<Option<Guard>, ErrorCode> {
         // Allowed from the election on, like appends. Otherwise a producer's second batch could overtake its first.
         if !self.leads() {
             return Err(ErrorCode::NotLeaderOrFollower);
@@ -22,7 +22,18 @@ impl Partition {
         let is_open = self.log.borrow().producers().has_open_transaction(beginning.producer, beginning.epoch);
         // An inherited transaction is about to end, and the batch would then begin another.
         let is_open = is_open && !self.has_inherited(beginning.producer);
-        Ok((!is_open).then(|| self.verifications.begin(beginning)))
+        if is_open {
+            return Ok(None);
+        }
+
+        let is_known = self.log.borrow().producers().get(beginning.producer).is_some();
+        if !is_known && !self.verifications.has(beginning.producer) && !self.has_room_for_newcomer(core) {
+            // Both producers and commits of offsets retry after it.
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let guard = self.verifications.begin(beginning);
+        self.note_newcomer();
+        Ok(Some(guard))
     }
 
     /// Writes the marker that ends a producer's transaction; resolves once that is committed.

@@ -74,6 +74,14 @@ impl TurnedAway {
         (first.epoch == header.producer_epoch && first.counts(now)).then_some(first.sequence)
     }
 
+    pub(super) fn has(&self, producer: ProducerId) -> bool {
+        self.0.contains_key(&producer)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     /// Removes a producer once the log has its state.
     pub(super) fn forget(&mut self, producer: ProducerId) {
         // The map is nearly always empty.

@@ -78,6 +78,18 @@ impl Verifications {
         guard
     }
 
+    pub(super) fn has(&self, producer: ProducerId) -> bool {
+        self.waiting.contains_key(&producer)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn shrink(&mut self) {
+        self.waiting.shrink_to_fit();
+    }
+
     /// The verification state for a producer's batch with this guard.
     pub(super) fn claim(&self, producer: ProducerId, guard: Option<Guard>) -> Claim {
         let Some(waiting) = self.waiting.get(&producer) else { return Claim { verified: false, ..Claim::EXEMPT } };
@@ -88,9 +100,9 @@ impl Verifications {
         }
     }
 
-    /// Discards all verifications and lowest sequences after a leadership change. Guards are never reused.
+    /// Discards all verifications and lowest sequences after a leadership change, or a long pause. Guards are never reused.
     pub(super) fn forget(&mut self) {
-        self.waiting.clear();
+        self.waiting = HashMap::new();
         self.order.clear();
         self.first = NEXT_GUARD.load(Relaxed);
     }

@@ -217,6 +217,10 @@ pub async fn tick(host: &impl ReplicaHost) {
         }
     })
     .await;
+    walk(host.replicas().roster.with_newcomers(), &mut |group| {
+        host.replicas().with(group, Partition::review_newcomers);
+    })
+    .await;
 
     shipments::drop_unneeded(host);
 }

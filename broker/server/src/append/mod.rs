@@ -38,6 +38,8 @@ use crate::cores::Core;
 
 /// The least time that a request waits for memory. Clients that do not wait for responses send a timeout of 0.
 const ADMISSION_TIME_MIN: Duration = Duration::from_secs(5);
+/// A request holds up the later ones of its core for this long at most, whatever its timeout.
+const TURN_TIME_MAX: Duration = Duration::from_secs(30);
 /// A request lets other tasks run after this time. A small one can decompress to gigabytes.
 const SLICE_TIME_MAX: Duration = Duration::from_millis(5);
 /// A slice of a long list reserves room for so many items.
@@ -108,15 +110,18 @@ pub(crate) fn execute(
     let queued = async move {
         let (admission, deadline) = (&core.replicas.admission, began + timeout.max(ADMISSION_TIME_MIN));
         let leads_any = |items: &[Item]| items.iter().any(|item| core.replicas.leads(item.group));
-        let turn = admission.wait(&core.store, deadline, || leads_any(items.as_slice())).await;
+        let turn = admission.take_turn(deadline, || leads_any(items.as_slice())).await;
+        let turn_ends = Instant::now() + TURN_TIME_MAX;
         let mut has_room = turn.is_some();
         while items.len() > 0 {
-            // The turn keeps later requests behind this one. Its own batches may decompress to more than the room.
+            // The turn keeps later requests behind this one.
             if !slices.is_empty() {
                 yield_now().await;
-                has_room =
-                    has_room && admission.await_room(&core.store, deadline, || leads_any(items.as_slice())).await;
             }
+            // Its own batches may decompress to more than the room.
+            has_room = has_room
+                && Instant::now() < turn_ends
+                && admission.await_room(&core.store, deadline.min(turn_ends), || leads_any(items.as_slice())).await;
             let admitted = if has_room && !core.shared.is_stopping() { admitted } else { Admitted::Never };
             let time_left = timeout.saturating_sub(began.elapsed());
             slices.push(append_slice(core.clone(), &mut items, acks, time_left, admitted, &mut errors));

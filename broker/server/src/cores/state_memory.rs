@@ -8,6 +8,8 @@ use super::Core;
 
 /// The memory of one producer and its recent batches in one partition.
 pub(crate) const PRODUCER_BYTES: usize = size_of::<ProducerEntry>() + 384;
+/// The same for one that the partition has turned away or is verifying, with the spare room of its tables.
+const NEWCOMER_BYTES: usize = 128;
 
 /// The memory of a share-partition, excluding `RUN_BYTES` for each of its runs.
 pub(crate) const SHARE_PARTITION_BYTES: usize = 1024;
@@ -22,11 +24,12 @@ pub(crate) struct Counted {
 
 impl Counted {
     pub(crate) fn recount(&mut self, core: &Core) {
-        let producers = core.replicas.roster.producers();
+        let roster = &core.replicas.roster;
+        let producers_bytes = roster.producers() * PRODUCER_BYTES + roster.newcomers() * NEWCOMER_BYTES;
         let shares = core.coordination.shares.all();
         let runs: usize = shares.iter().map(|hosted| hosted.with(|share| share.runs_count()).unwrap_or(0)).sum();
         let memory = &core.shared.state_memory;
-        self.producers.set(memory, Kind::Producers, producers * PRODUCER_BYTES);
+        self.producers.set(memory, Kind::Producers, producers_bytes);
         self.shares.set(memory, Kind::ShareGroups, shares.len() * SHARE_PARTITION_BYTES + runs * RUN_BYTES);
     }
 }

@@ -32,16 +32,15 @@ impl Admission {
         self.is_idle() && store.has_room_for_producers()
     }
 
-    /// Waits for room, or until the deadline. Later requests wait until the permit is dropped.
+    /// Waits for the earlier requests, or until the deadline. Later requests wait until the permit is dropped.
     ///
     /// The wait also ends once the core leads none of the request's partitions. A hanging drive never makes room, and
     /// the producer must turn to the next leader.
-    pub(crate) async fn wait(&self, store: &Store, deadline: Instant, leads_any: impl Fn() -> bool) -> Option<Permit> {
-        let turn = unless_late(self.turn.take(1), deadline, &leads_any).await?;
-        self.await_room(store, deadline, leads_any).await.then_some(turn)
+    pub(crate) async fn take_turn(&self, deadline: Instant, leads_any: impl Fn() -> bool) -> Option<Permit> {
+        unless_late(self.turn.take(1), deadline, leads_any).await
     }
 
-    /// For the request that has the turn. It gives up as [`Self::wait`] does.
+    /// For the request that has the turn. It gives up as [`Self::take_turn`] does.
     pub(crate) async fn await_room(&self, store: &Store, deadline: Instant, leads_any: impl Fn() -> bool) -> bool {
         let room = async {
             while !store.has_room_for_producers() {

@@ -176,7 +176,7 @@ type Begun = ((usize, usize), Result<Option<Guard>, ErrorCode>);
 
 fn begin_here(core: &Core, wanted: Vec<((usize, usize), GroupId, Beginning)>) -> Vec<Begun> {
     let begin = |(slot, group, beginning)| {
-        let begun = core.with_partition(group, |partition| partition.begin_transaction(beginning));
+        let begun = core.with_partition(group, |partition| partition.begin_transaction(core, beginning));
         (slot, begun.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)))
     };
     wanted.into_iter().map(begin).collect()

@@ -171,7 +171,7 @@ async fn vouch(context: &Context, request: &TxnOffsetCommitRequest) -> Result<Op
     let (producer, epoch) = (ProducerId(request.producer_id.0), ProducerEpoch(request.producer_epoch));
     let beginning = Beginning { producer, epoch, sequence: NO_SEQUENCE, epoch_per_transaction: abilities.adds };
     let begin = move |core: Core| {
-        let begun = core.with_partition(shard, |partition| partition.begin_transaction(beginning));
+        let begun = core.with_partition(shard, |partition| partition.begin_transaction(&core, beginning));
         std::future::ready(begun.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)))
     };
     let named = Named { id: request.transactional_id.clone(), producer, epoch };
