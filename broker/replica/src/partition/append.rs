@@ -169,23 +169,29 @@ impl Partition {
         !header.has_producer_id() || self.log.borrow().producers().get(header.producer_id).is_some()
     }
 
-    /// Whether an unknown producer's batch may follow ones that another leader has rejected or lost.
+    /// Whether an unknown producer's batch may follow ones that another leader has rejected or lost, or that this one
+    /// has rejected without a note.
     fn may_overtake(&self, header: &BatchHeader, admitted: Admitted) -> bool {
         let now = self.log.borrow().instant();
         // librdkafka would abort the transaction, which is all that overtaking costs it.
         let is_plain = admitted == Admitted::FromClient && !header.attributes.is_transactional();
         let follows_other_leader = self.leader_epoch().0 > 0 && self.elected_at.is_some_and(|at| now < at + REMEMBERED);
-        is_plain && header.base_sequence > 0 && follows_other_leader && self.turned_away.would_note(header, now)
+        let may_have_earlier = follows_other_leader || self.turned_away.has_omitted(now);
+        is_plain && header.base_sequence > 0 && may_have_earlier && self.turned_away.would_note(header)
     }
 
     /// Rejects a batch for a temporary reason, and remembers the sequence of an unknown producer.
     fn turn_away(&mut self, core: &impl Host, records: &Bytes, rejection: ProduceRejection) -> Produced {
         if let Ok(header) = BatchHeader::parse(records)
             && !self.knows_producer(&header)
-            && (self.turned_away.has(header.producer_id) || self.has_room_for_newcomer(core))
         {
-            self.turned_away.note(&header, self.log.borrow().instant());
-            self.note_newcomer();
+            let now = self.log.borrow().instant();
+            if self.turned_away.has(header.producer_id) || self.has_room_for_newcomer(core) {
+                self.turned_away.note(&header, now);
+                self.note_newcomer();
+            } else {
+                self.turned_away.note_omission(now);
+            }
         }
         Produced::Rejected(rejection)
     }

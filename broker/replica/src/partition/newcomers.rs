@@ -1,7 +1,7 @@
 //! The memory for producers that a partition has turned away or is verifying. Any client can invent them, so they
 //! count towards the node's budget for producers, and expire.
 
-use super::turned_away::{REMEMBERED, TurnedAway};
+use super::turned_away::REMEMBERED;
 use super::{Host, Partition};
 
 /// Each partition may have this many, also while the budget is full.
@@ -12,27 +12,31 @@ impl Partition {
         self.newcomers() < FREE_NEWCOMERS || core.has_room_for_producer()
     }
 
-    /// Call it after adding or renewing one.
+    /// Call it after adding one.
     pub(super) fn note_newcomer(&mut self) {
-        self.listing.newcomer_seen_at = Some(self.log.borrow().instant());
         self.count_newcomers(self.newcomers());
     }
 
-    /// Forgets them all once none has come for a while. A batch whose verification is that old is retried.
+    /// A producer goes between one and two times [`REMEMBERED`] after its last batch.
     pub(crate) fn review_newcomers(&mut self) {
         let now = self.log.borrow().instant();
-        if self.newcomers() == 0 {
-            // The tables keep their capacity.
-            self.turned_away = TurnedAway::default();
-            self.verifications.shrink();
-        } else if self.listing.newcomer_seen_at.is_none_or(|at| now >= at + REMEMBERED) {
-            self.turned_away = TurnedAway::default();
-            self.verifications.forget();
+        if now >= *self.listing.swept_at.get_or_insert(now) + REMEMBERED {
+            self.listing.swept_at = Some(now);
+            self.turned_away.sweep(now);
+            self.verifications.sweep();
         }
+
+        self.turned_away.shrink();
+        self.verifications.shrink();
         self.count_newcomers(self.newcomers());
     }
 
     fn newcomers(&self) -> usize {
         self.turned_away.len() + self.verifications.len()
     }
+}
+
+/// Whether a table has more spare room than its entries pay for.
+pub(super) const fn is_sparse(len: usize, capacity: usize) -> bool {
+    capacity > 3 * len
 }

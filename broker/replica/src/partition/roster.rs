@@ -31,7 +31,8 @@ pub(super) struct Listing {
     visited_at: Option<RaftIndex>,
     producers: usize,
     newcomers: usize,
-    pub(super) newcomer_seen_at: Option<Instant>,
+    /// The last expiry of newcomers.
+    pub(super) swept_at: Option<Instant>,
 }
 
 impl Roster {

@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 
+use super::newcomers::is_sparse;
+
 /// The limit per partition. Further producers are not tracked.
 const PRODUCERS_MAX: usize = 10_000;
 /// After this time the client has resent or abandoned the batch.
@@ -36,57 +38,77 @@ impl First {
 
 /// The lowest rejected sequence of each unknown producer.
 #[derive(Default)]
-pub(super) struct TurnedAway(HashMap<ProducerId, First>);
+pub(super) struct TurnedAway {
+    firsts: HashMap<ProducerId, First>,
+    /// The last refusal for which there was no room.
+    unnoted_at: Option<Instant>,
+}
 
 impl TurnedAway {
     /// Records a rejected batch that the client will retry.
     pub(super) fn note(&mut self, header: &BatchHeader, now: Instant) {
         let (epoch, sequence) = (header.producer_epoch, header.base_sequence);
-        match self.0.get_mut(&header.producer_id) {
+        match self.firsts.get_mut(&header.producer_id) {
             Some(first) if first.epoch > epoch => {}
             Some(first) => {
                 let goes_on = first.epoch == epoch && first.counts(now);
                 let sequence = if goes_on { first.sequence.min(sequence) } else { sequence };
                 *first = First { epoch, sequence, refused_at: now };
             }
-            None => {
-                if self.0.len() >= PRODUCERS_MAX {
-                    self.0.retain(|_, first| first.counts(now));
-                }
-                if self.0.len() < PRODUCERS_MAX {
-                    self.0.insert(header.producer_id, First { epoch, sequence, refused_at: now });
-                }
+            None if self.firsts.len() < PRODUCERS_MAX => {
+                self.firsts.insert(header.producer_id, First { epoch, sequence, refused_at: now });
             }
+            None => self.note_omission(now),
+        }
+    }
+
+    /// Records that some unknown producer's batch was rejected without a note.
+    pub(super) const fn note_omission(&mut self, now: Instant) {
+        self.unnoted_at = Some(now);
+    }
+
+    /// Whether a producer without a note may yet retry an earlier batch.
+    pub(super) fn has_omitted(&self, now: Instant) -> bool {
+        self.unnoted_at.is_some_and(|at| now < at + REMEMBERED)
+    }
+
+    pub(super) fn sweep(&mut self, now: Instant) {
+        self.firsts.retain(|_, first| first.counts(now));
+    }
+
+    pub(super) fn shrink(&mut self) {
+        if is_sparse(self.firsts.len(), self.firsts.capacity()) {
+            self.firsts.shrink_to_fit();
         }
     }
 
     /// Whether [`Self::note`] would record this batch. Otherwise its retry would look like its first attempt.
-    pub(super) fn would_note(&self, header: &BatchHeader, now: Instant) -> bool {
-        match self.0.get(&header.producer_id) {
+    pub(super) fn would_note(&self, header: &BatchHeader) -> bool {
+        match self.firsts.get(&header.producer_id) {
             Some(first) => first.epoch <= header.producer_epoch,
-            None => self.0.len() < PRODUCERS_MAX || self.0.values().any(|first| !first.counts(now)),
+            None => self.firsts.len() < PRODUCERS_MAX,
         }
     }
 
     /// The sequence that the producer of this batch has to begin with.
     pub(super) fn first_sequence(&self, header: &BatchHeader, now: Instant) -> Option<i32> {
-        let first = self.0.get(&header.producer_id)?;
+        let first = self.firsts.get(&header.producer_id)?;
         (first.epoch == header.producer_epoch && first.counts(now)).then_some(first.sequence)
     }
 
     pub(super) fn has(&self, producer: ProducerId) -> bool {
-        self.0.contains_key(&producer)
+        self.firsts.contains_key(&producer)
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.firsts.len()
     }
 
     /// Removes a producer once the log has its state.
     pub(super) fn forget(&mut self, producer: ProducerId) {
         // The map is nearly always empty.
-        if !self.0.is_empty() {
-            self.0.remove(&producer);
+        if !self.firsts.is_empty() {
+            self.firsts.remove(&producer);
         }
     }
 }
@@ -132,9 +154,13 @@ mod tests {
         for producer in 0..=PRODUCERS_MAX as i64 {
             turned_away.note(&batch(producer, 0, 0), now);
         }
-        assert_eq!(turned_away.0.len(), PRODUCERS_MAX);
-        assert_eq!([now, now + REMEMBERED].map(|now| turned_away.would_note(&batch(-2, 0, 0), now)), [false, true]);
-        turned_away.note(&batch(-2, 0, 0), now + REMEMBERED);
-        assert_eq!(turned_away.0.len(), 1, "the time of the others is over");
+        assert_eq!(turned_away.firsts.len(), PRODUCERS_MAX);
+        assert!(!turned_away.would_note(&batch(-2, 0, 0)) && turned_away.has_omitted(now));
+
+        turned_away.note(&batch(7, 0, 0), now + REMEMBERED / 2);
+        turned_away.sweep(now + REMEMBERED);
+        turned_away.shrink();
+        assert_eq!(turned_away.len(), 1, "the time of the others is over");
+        assert!(turned_away.firsts.capacity() < 8 && !turned_away.has_omitted(now + REMEMBERED));
     }
 }

@@ -14,6 +14,8 @@ use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_storage::log::producers::Claim;
 
+use super::newcomers::is_sparse;
+
 /// Maximum pending verifications per partition. The oldest is evicted first and must be repeated.
 const WAITING_MAX: usize = 10_000;
 
@@ -27,6 +29,8 @@ struct Waiting {
     epoch: ProducerEpoch,
     lowest_sequence: i32,
     epoch_per_transaction: bool,
+    /// No batch has come since the last sweep.
+    is_idle: bool,
 }
 
 /// The producer's fields of a transactional batch.
@@ -45,7 +49,7 @@ pub(super) struct Verifications {
     waiting: HashMap<ProducerId, Waiting>,
     /// The oldest first.
     order: BTreeMap<Guard, ProducerId>,
-    /// Guards below this one were issued before the partition was opened, or before the last leadership change.
+    /// Guards below this one are older than the partition's opening, the last leadership change, or an expired guard.
     first: u64,
 }
 
@@ -60,6 +64,7 @@ impl Verifications {
     pub(super) fn begin(&mut self, beginning: Beginning) -> Guard {
         let Beginning { producer, epoch, sequence, epoch_per_transaction } = beginning;
         if let Some(waiting) = self.waiting.get_mut(&producer) {
+            waiting.is_idle = false;
             if epoch > waiting.epoch {
                 (waiting.epoch, waiting.lowest_sequence) = (epoch, sequence);
             } else if epoch == waiting.epoch {
@@ -74,7 +79,10 @@ impl Verifications {
         }
         let guard = Guard(NEXT_GUARD.fetch_add(1, Relaxed));
         self.order.insert(guard, producer);
-        self.waiting.insert(producer, Waiting { guard, epoch, lowest_sequence: sequence, epoch_per_transaction });
+        self.waiting.insert(
+            producer,
+            Waiting { guard, epoch, lowest_sequence: sequence, epoch_per_transaction, is_idle: false },
+        );
         guard
     }
 
@@ -86,8 +94,18 @@ impl Verifications {
         self.waiting.len()
     }
 
+    /// Discards the verifications that have had no batch since the last call.
+    pub(super) fn sweep(&mut self) {
+        for (_, idle) in self.waiting.extract_if(|_, waiting| std::mem::replace(&mut waiting.is_idle, true)) {
+            self.order.remove(&idle.guard);
+            self.first = self.first.max(idle.guard.0 + 1);
+        }
+    }
+
     pub(super) fn shrink(&mut self) {
-        self.waiting.shrink_to_fit();
+        if is_sparse(self.waiting.len(), self.waiting.capacity()) {
+            self.waiting.shrink_to_fit();
+        }
     }
 
     /// The verification state for a producer's batch with this guard.
@@ -100,16 +118,16 @@ impl Verifications {
         }
     }
 
-    /// Discards all verifications and lowest sequences after a leadership change, or a long pause. Guards are never reused.
+    /// Discards all verifications and lowest sequences after a leadership change. Guards are never reused.
     pub(super) fn forget(&mut self) {
-        self.waiting = HashMap::new();
+        self.waiting.clear();
         self.order.clear();
         self.first = NEXT_GUARD.load(Relaxed);
     }
 
-    /// Whether a reopening or a leadership change has invalidated this guard.
+    /// Whether a reopening, a leadership change or its age has invalidated this guard.
     pub(super) fn is_forgotten(&self, guard: Option<Guard>) -> bool {
-        guard.is_some_and(|guard| guard.0 < self.first)
+        guard.is_some_and(|guard| guard.0 < self.first && !self.order.contains_key(&guard))
     }
 
     /// Like [`Self::end`], after a marker. With an epoch per transaction, a marker has the next transaction's epoch. A
@@ -194,6 +212,19 @@ mod tests {
         let guard = reopened.begin(beginning(1, 0, 0));
         assert!(reopened.is_forgotten(Some(old)) && !reopened.claim(ProducerId(1), Some(old)).verified);
         assert!(!reopened.is_forgotten(Some(guard)) && reopened.claim(ProducerId(1), Some(guard)).verified);
+    }
+
+    #[test]
+    fn a_verification_expires_unless_its_producer_returns() {
+        let mut verifications = Verifications::default();
+        let [busy, idle] = [1, 2].map(|producer| Some(verifications.begin(beginning(producer, 0, 0))));
+        verifications.sweep();
+        verifications.begin(beginning(1, 0, 0));
+        verifications.sweep();
+
+        assert_eq!([busy, idle].map(|guard| verifications.is_forgotten(guard)), [false, true]);
+        assert!(verifications.claim(ProducerId(1), busy).verified);
+        assert_eq!(verifications.len(), 1);
     }
 
     #[test]

@@ -38,8 +38,8 @@ use crate::cores::Core;
 
 /// The least time that a request waits for memory. Clients that do not wait for responses send a timeout of 0.
 const ADMISSION_TIME_MIN: Duration = Duration::from_secs(5);
-/// A request holds up the later ones of its core for this long at most, whatever its timeout.
-const TURN_TIME_MAX: Duration = Duration::from_secs(30);
+/// A request waits for admission, and holds up the later ones of its core, for this long at most.
+const ADMISSION_TIME_MAX: Duration = Duration::from_secs(30);
 /// A request lets other tasks run after this time. A small one can decompress to gigabytes.
 const SLICE_TIME_MAX: Duration = Duration::from_millis(5);
 /// A slice of a long list reserves room for so many items.
@@ -108,10 +108,10 @@ pub(crate) fn execute(
     let (began, (sender, part)) = (Instant::now(), oneshot::channel());
     // A task of its own, because the connection polls a request only after it has answered the earlier ones.
     let queued = async move {
-        let (admission, deadline) = (&core.replicas.admission, began + timeout.max(ADMISSION_TIME_MIN));
+        let admission = &core.replicas.admission;
+        let deadline = began + timeout.clamp(ADMISSION_TIME_MIN, ADMISSION_TIME_MAX);
         let leads_any = |items: &[Item]| items.iter().any(|item| core.replicas.leads(item.group));
         let turn = admission.take_turn(deadline, || leads_any(items.as_slice())).await;
-        let turn_ends = Instant::now() + TURN_TIME_MAX;
         let mut has_room = turn.is_some();
         while items.len() > 0 {
             // The turn keeps later requests behind this one.
@@ -120,8 +120,8 @@ pub(crate) fn execute(
             }
             // Its own batches may decompress to more than the room.
             has_room = has_room
-                && Instant::now() < turn_ends
-                && admission.await_room(&core.store, deadline.min(turn_ends), || leads_any(items.as_slice())).await;
+                && began.elapsed() < ADMISSION_TIME_MAX
+                && admission.await_room(&core.store, deadline, || leads_any(items.as_slice())).await;
             let admitted = if has_room && !core.shared.is_stopping() { admitted } else { Admitted::Never };
             let time_left = timeout.saturating_sub(began.elapsed());
             slices.push(append_slice(core.clone(), &mut items, acks, time_left, admitted, &mut errors));
@@ -171,6 +171,7 @@ fn append_slice(
         }
         pending.push((slot, produced.ok_or_else(|| core.why_missing(group))));
         if ends_at.is_some_and(|end| Instant::now() >= end) {
+            pending.shrink_to_fit();
             break;
         }
     }

@@ -6,6 +6,7 @@
 //! - The partition's owner first issues a guard, which ties the coordinator's response to this verification.
 //! - A transaction that is already open on the partition needs no verification.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -115,18 +116,17 @@ impl Transaction {
                 return;
             }
             let patience = patience.get_or_insert_with(|| Patience::new(context));
-            // Skip a topic that was deleted meanwhile: its name is unknown, and the owner rejects the item anyway.
-            let named = |asked: Asked| Some((partition_of(context, response, asked.slot)?, asked));
-            let (partitions, asked): (Vec<_>, Vec<_>) = asked.into_iter().filter_map(named).unzip();
+            let (guards, partitions) = distinct_partitions(context, response, &asked).await;
             let answers = verification::ask(context, &self.named, &partitions, abilities).await;
             if !patience.again(context, &answers, abilities).await {
-                break (asked, answers);
+                break (asked, guards.into_iter().zip(answers).collect::<BTreeMap<_, _>>());
             }
         };
         let mut pace = Pace::of_partitions();
         let mut has_refused = false;
-        for (Asked { owner, slot, guard }, code) in asked.into_iter().zip(answers) {
+        for Asked { owner, slot, guard } in asked {
             pace.advance().await;
+            let Some(code) = answers.get(&guard).copied() else { continue };
             if code != ErrorCode::None {
                 refuse(response, slot, code);
                 has_refused = true;
@@ -180,6 +180,28 @@ fn begin_here(core: &Core, wanted: Vec<((usize, usize), GroupId, Beginning)>) ->
         (slot, begun.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)))
     };
     wanted.into_iter().map(begin).collect()
+}
+
+/// A request has one producer, so the items of one partition share a guard.
+async fn distinct_partitions(
+    context: &Context,
+    response: &ProduceResponse,
+    asked: &[Asked],
+) -> (Vec<Guard>, Vec<(TopicName, i32)>) {
+    let (mut guards, mut partitions) = (Vec::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut pace = Pace::of_partitions();
+    for Asked { slot, guard, .. } in asked {
+        pace.advance().await;
+        // Skip a topic that was deleted meanwhile: its name is unknown, and the owner rejects the item anyway.
+        if seen.insert(*guard)
+            && let Some(partition) = partition_of(context, response, *slot)
+        {
+            guards.push(*guard);
+            partitions.push(partition);
+        }
+    }
+    (guards, partitions)
 }
 
 /// The topic name and partition index of a response slot. The request may carry only the topic id.
