@@ -177,7 +177,7 @@ impl Partition {
         let is_plain = admitted == Admitted::FromClient && !header.attributes.is_transactional();
         let follows_other_leader = self.leader_epoch().0 > 0 && self.elected_at.is_some_and(|at| now < at + REMEMBERED);
         let may_have_earlier = follows_other_leader || self.turned_away.has_omitted(now);
-        is_plain && header.base_sequence > 0 && may_have_earlier && self.turned_away.would_note(header)
+        is_plain && header.base_sequence > 0 && may_have_earlier && !self.turned_away.is_superseded(header)
     }
 
     /// Rejects a batch for a temporary reason, and remembers the sequence of an unknown producer.

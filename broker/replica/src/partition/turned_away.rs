@@ -18,7 +18,7 @@ use thalweg_protocol::{ProducerEpoch, ProducerId};
 
 use super::newcomers::is_sparse;
 
-/// The limit per partition. Further producers are not tracked.
+/// The limit per partition. Further producers wait for room, unless they begin at 0.
 const PRODUCERS_MAX: usize = 10_000;
 /// After this time the client has resent or abandoned the batch.
 pub(super) const REMEMBERED: Duration = Duration::from_secs(60);
@@ -48,6 +48,7 @@ impl TurnedAway {
     /// Records a rejected batch that the client will retry.
     pub(super) fn note(&mut self, header: &BatchHeader, now: Instant) {
         let (epoch, sequence) = (header.producer_epoch, header.base_sequence);
+        let has_room = self.firsts.len() < PRODUCERS_MAX;
         match self.firsts.get_mut(&header.producer_id) {
             Some(first) if first.epoch > epoch => {}
             Some(first) => {
@@ -55,7 +56,7 @@ impl TurnedAway {
                 let sequence = if goes_on { first.sequence.min(sequence) } else { sequence };
                 *first = First { epoch, sequence, refused_at: now };
             }
-            None if self.firsts.len() < PRODUCERS_MAX => {
+            None if has_room => {
                 self.firsts.insert(header.producer_id, First { epoch, sequence, refused_at: now });
             }
             None => self.note_omission(now),
@@ -82,12 +83,9 @@ impl TurnedAway {
         }
     }
 
-    /// Whether [`Self::note`] would record this batch. Otherwise its retry would look like its first attempt.
-    pub(super) fn would_note(&self, header: &BatchHeader) -> bool {
-        match self.firsts.get(&header.producer_id) {
-            Some(first) => first.epoch <= header.producer_epoch,
-            None => self.firsts.len() < PRODUCERS_MAX,
-        }
+    /// Whether a later epoch has the producer's note. The batch's retry would then always look like its first attempt.
+    pub(super) fn is_superseded(&self, header: &BatchHeader) -> bool {
+        self.firsts.get(&header.producer_id).is_some_and(|first| first.epoch > header.producer_epoch)
     }
 
     /// The sequence that the producer of this batch has to begin with.
@@ -155,7 +153,7 @@ mod tests {
             turned_away.note(&batch(producer, 0, 0), now);
         }
         assert_eq!(turned_away.firsts.len(), PRODUCERS_MAX);
-        assert!(!turned_away.would_note(&batch(-2, 0, 0)) && turned_away.has_omitted(now));
+        assert!(turned_away.has_omitted(now));
 
         turned_away.note(&batch(7, 0, 0), now + REMEMBERED / 2);
         turned_away.sweep(now + REMEMBERED);

@@ -112,7 +112,7 @@ pub(crate) fn execute(
         let deadline = began + timeout.clamp(ADMISSION_TIME_MIN, ADMISSION_TIME_MAX);
         let leads_any = |items: &[Item]| items.iter().any(|item| core.replicas.leads(item.group));
         let turn = admission.take_turn(deadline, || leads_any(items.as_slice())).await;
-        let mut has_room = turn.is_some();
+        let mut has_room = turn.is_granted();
         while items.len() > 0 {
             // The turn keeps later requests behind this one.
             if !slices.is_empty() {
