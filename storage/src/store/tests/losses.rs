@@ -350,17 +350,17 @@ fn the_batches_beyond_a_salvages_budget_move_into_the_quarantine() {
 fn the_batches_after_a_damaged_one_move_into_the_quarantine() {
     let Disks { now, older } = two_runs(Some(1));
     now.restore(&older, Path::new(CORE));
-    let segment = Path::new("/data/t-1/00000000000000000000.log");
+    let dir = Path::new("/data/t-1");
+    let bases = block_on(crate::quarantine::segments::bases_in(&now, dir)).unwrap();
+    let segment = &crate::log::file_path(dir, bases[bases.len() - 2], crate::log::FileKind::Log);
     let mut content = now.content(segment).unwrap().to_vec();
-    let damaged = content.len() * 3 / 4;
-    content[damaged..damaged + 100].fill(0xEE);
+    content[12_000] ^= 1;
     block_on(now.replace_file(segment, content.into())).unwrap();
     block_on(salvage_all(&now, examined(&now)));
 
     let end = Running::open(&now).store.log(GroupId(1)).unwrap().borrow().next_offset();
     let rest = block_on(crate::quarantine::span_of(&now, Path::new("/data/quarantine/1/t-1"))).unwrap().unwrap();
-    assert!(end < rest.start && rest.start <= end.plus(4), "{end} and {rest:?}");
-    assert_eq!(rest.end, KafkaOffset(258));
+    assert_eq!((rest.start, rest.end), (end.plus(2), KafkaOffset(258)));
 }
 
 #[test]
