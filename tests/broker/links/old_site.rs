@@ -205,6 +205,7 @@ fn the_end_of_a_rehearsal_leaves_real_switches_alone() {
 
     west.run("link failover east --topics other --rehearsal");
     west.run("link follow east --force");
+    west.says("link follow east --force", "`failed` has moved here and stays");
     for topic in ["orders", "failed"] {
         west.write(topic, &numbers(7..8));
         assert_eq!(west.read(topic, 0), numbers(0..8));

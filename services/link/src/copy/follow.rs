@@ -235,6 +235,10 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     let link = &copier.run.link;
     let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
     let is_first = replica.status.borrow().confirmed_epoch.is_none();
+    let age = age_of_record(position.last.map(|last| last.max_timestamp.0), site.date_ms());
+    if age != Duration::MAX {
+        replica.lag.borrow_mut().note_last_record(age, site.now());
+    }
     let is_compacted = position.is_compacted;
     if is_compacted {
         replica.backlog.set(Some(backlog_of(site, replica, &position, route)));

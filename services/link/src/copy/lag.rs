@@ -17,12 +17,21 @@ pub(super) struct Lag {
     ahead: VecDeque<(i64, Instant)>,
     /// The last time at which the source had nothing that the copy lacks now.
     complete_at: Instant,
+    /// The lag before this leader began, until it has once reached an end of the source. `None` before it is known.
+    inherited: Option<Duration>,
     bytes_per_offset: u64,
 }
 
 impl Lag {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { source_end: None, end: 0, ahead: VecDeque::new(), complete_at: now, bytes_per_offset: 0 }
+        Self {
+            source_end: None,
+            end: 0,
+            ahead: VecDeque::new(),
+            complete_at: now,
+            inherited: None,
+            bytes_per_offset: 0,
+        }
     }
 
     pub(super) const fn source_end(&self) -> Option<i64> {
@@ -45,8 +54,14 @@ impl Lag {
         self.end = end;
         while let Some((_, at)) = self.ahead.front().copied().filter(|(ahead, _)| *ahead <= end) {
             self.complete_at = at;
+            self.inherited = Some(Duration::ZERO);
             self.ahead.pop_front();
         }
+    }
+
+    /// A new leader knows only that the missing records were written after the last one that it has.
+    pub(super) fn note_last_record(&mut self, age: Duration, now: Instant) {
+        self.inherited.get_or_insert(age.saturating_sub(now.saturating_duration_since(self.complete_at)));
     }
 
     pub(super) fn note_size(&mut self, bytes: usize, offsets: i64) {
@@ -60,7 +75,10 @@ impl Lag {
 
     pub(super) fn time(&self, now: Instant) -> Duration {
         let time = now.saturating_duration_since(self.complete_at);
-        if self.ahead.is_empty() && time < CURRENT_WITHIN { Duration::ZERO } else { time }
+        if !self.ahead.is_empty() {
+            return time + self.inherited.unwrap_or_default();
+        }
+        if time < CURRENT_WITHIN { Duration::ZERO } else { time }
     }
 }
 
@@ -93,6 +111,21 @@ mod tests {
         let steps = [(0..10, 100), (10..20, 105), (20..30, 130), (30..130, 130), (130..150, 200)];
         let gaining = steps.map(|(copied, source_end)| (gain.note(copied, source_end), gain.is_gaining).1);
         assert_eq!(gaining, [true, true, false, true, false]);
+    }
+
+    #[test]
+    fn a_new_leader_inherits_the_age_of_its_last_record_until_it_has_caught_up() {
+        let now = Instant::now();
+        let mut lag = Lag::new(now);
+        lag.note_copy(10);
+        lag.note_last_record(Duration::from_secs(3600), now);
+        assert_eq!(lag.time(now), Duration::ZERO, "the source may be idle");
+
+        lag.note_source(Some(50), now);
+        assert_eq!(lag.time(now).as_secs(), 3600);
+        lag.note_copy(50);
+        lag.note_source(Some(60), now);
+        assert_eq!(lag.time(now), Duration::ZERO);
     }
 
     #[test]

@@ -197,7 +197,12 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
 
     let mut plan = missing.plan(&link);
     plan.skipped.extend(failed.iter().map(|(topic, error)| (topic.clone(), error.to_string())));
-    for (topic, _) in missing.skipped.iter().filter(|(_, skip)| matches!(skip, Skip::Taken(_))) {
+    // The link that this one replaces may know the name as deleted, although it is in use again.
+    let is_taken = |topic: &str, skip: &Skip| match skip {
+        Skip::Moved => image.topic(topic).is_some(),
+        _ => matches!(skip, Skip::Taken(_)),
+    };
+    for (topic, _) in missing.skipped.iter().filter(|(topic, skip)| is_taken(topic, skip)) {
         let reason =
             "the old site has another topic of that name, which may still take writes; save and delete it there";
         plan.skipped.insert(topic.clone(), reason.to_owned());

@@ -8,7 +8,7 @@ use thalweg_messages::link::{
     Cut, LeftBehind, LinkState, MirrorCut, Problem, Stage, Switch, SwitchPlan, SwitchedTopic,
 };
 use thalweg_messages::loss::LossKind;
-use thalweg_model::metadata::{Link, is_mirrorable};
+use thalweg_model::metadata::{ClusterLevel, Link, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_service::cut::{Cover, Covers};
 
@@ -84,12 +84,17 @@ pub(super) async fn fail_over(
     let mut plan = SwitchPlan { left_behind: left_behind(view, cut), ..SwitchPlan::default() };
     let mut findings = Findings::default();
     let mut too_old = None;
+    let knows_rehearsals = view.image.level >= ClusterLevel::SAFEGUARDS;
     let mut preview = Preview::new(site);
     let mut open = OpenTransactions::new();
     for seen in selected {
         let mut topic =
             SwitchedTopic { name: seen.status.name.clone(), cut: seen.status.cut.clone(), ..SwitchedTopic::default() };
         let cover = covers.as_ref().and_then(|covers| covers.of(seen.topic)).filter(|cover| !seen.lacks(cover));
+        // Its copy has ended at the rehearsal, and its source has gone on.
+        if max_age_ms.is_some() && !is_rehearsal && knows_rehearsals && seen.topic.is_in_rehearsal() {
+            too_old = too_old.or_else(|| Some(Refusal::TooOld { topic: topic.name.clone(), age: None }));
+        }
         if is_undecided(seen) {
             topic.cut = link.has_cuts.then(|| cut_of(seen, cover, site.date_ms()));
             too_old = too_old.or_else(|| check_age(seen, topic.cut.as_ref(), max_age_ms?));

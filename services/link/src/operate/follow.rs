@@ -43,7 +43,9 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
 
     let listing = Listing::read(&source, &link, true).await?;
     let keeps_promoted = matches!(before.state, LinkState::Active | LinkState::FailedOver) && request.topics.is_none();
-    let rehearsed = rehearsed(&image, &request.name).filter(|_| is_same_source && request.topics.is_none());
+    let has_other_topics = |rehearsed: &BTreeSet<&str>| before.state == LinkState::Active || !rehearsed.is_empty();
+    let rehearsed = (is_same_source && request.topics.is_none()).then(|| rehearsed(&image, &request.name));
+    let rehearsed = rehearsed.filter(has_other_topics);
     let search = Search {
         image: &image,
         link: &link,
@@ -53,11 +55,14 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
         rehearsed,
     };
     let candidates = search.candidates(&listing, request.topics.as_deref())?;
-    let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
+    let orphans = search.orphans(&candidates, request.topics.as_deref())?;
+    let Returns { mirrors, mut failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
+    failed.extend(orphans);
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
     let readmitted = search.deleted_topics(request.topics.as_deref())?;
-    let readmissions = readmitted.iter().map(|topic| readmission_note(&image, topic));
-    let notes: Vec<String> = notes.into_iter().chain(readmissions).collect();
+    let readmissions = readmitted.iter().map(|topic| readmission_note(&image, &request.name, topic));
+    let kept = search.notes_on_kept();
+    let notes: Vec<String> = notes.into_iter().chain(readmissions).chain(kept.clone()).collect();
     let readmission = LinkChange::Readmit { link: request.name.clone(), topics: readmitted.clone() };
 
     if names.is_empty() && (readmitted.is_empty() || !is_same_source) {
@@ -66,7 +71,8 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
         if !is_same_source || !image.mirrors(&request.name).any(|(_, mirror)| is_following(mirror)) {
             return Err(Refusal::NothingToFollow.into());
         }
-        let notes = vec!["No topic needs to go back: the link's mirrors follow this source.".to_owned()];
+        let mut notes = vec!["No topic needs to go back: the link's mirrors follow this source.".to_owned()];
+        notes.extend(kept);
         return Ok(Plan { source_cluster: link.source_cluster, notes, ..Plan::default() });
     }
 
@@ -141,10 +147,14 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     Returns::check_complete(&failed).map(|()| plan)
 }
 
-fn readmission_note(image: &ClusterImage, topic: &str) -> String {
+fn readmission_note(image: &ClusterImage, link: &str, topic: &str) -> String {
     if image.topic(topic).is_some() {
         format!(
             "`{topic}` was deleted and created again here, so it is not mirrored; delete it, and the link copies it again."
+        )
+    } else if image.moved_names(link).any(|moved| moved == (topic, MovedBy::EarlierLink)) {
+        format!(
+            "`{topic}` is copied again. An earlier link has fenced it, so run `thalweg link unfence` at the source."
         )
     } else {
         format!("`{topic}` was deleted here, and is copied again.")
@@ -185,12 +195,11 @@ fn is_promoted(topic: &Topic) -> bool {
     topic.mirror.as_ref().is_some_and(|mirror| mirror.stage == Stage::Promoted) && !topic.succession.has_failed_over
 }
 
-/// The link's topics that are in a rehearsal, also deleted ones. `None` if there is none.
-fn rehearsed<'a>(image: &'a ClusterImage, link: &'a str) -> Option<BTreeSet<&'a str>> {
-    let existing = image.mirrors(link).filter_map(|(topic, _)| Some((&*topic.name, topic.left_source()?)));
-    let deleted = image.open_sources_of_deleted(link).map(|source| (source.name, source.left));
-    let rehearsed = existing.chain(deleted).filter(|(_, left)| left.fence == SourceFence::Rehearsed);
-    Some(rehearsed.map(|(name, _)| name).collect::<BTreeSet<_>>()).filter(|names| !names.is_empty())
+/// The link's topics that are in a rehearsal, also deleted ones.
+fn rehearsed<'a>(image: &'a ClusterImage, link: &'a str) -> BTreeSet<&'a str> {
+    let existing = image.mirrors(link).filter(|(topic, _)| topic.is_in_rehearsal()).map(|(topic, _)| &*topic.name);
+    let deleted = image.open_sources_of_deleted(link).filter(|source| source.left.fence == SourceFence::Rehearsed);
+    existing.chain(deleted.map(|source| source.name)).collect()
 }
 
 struct Search<'a> {
@@ -201,7 +210,7 @@ struct Search<'a> {
     own_cluster: String,
     /// The link goes on with other mirrors, so a promoted topic has moved for good.
     keeps_promoted: bool,
-    /// If it is set, the command ends a rehearsal, and leaves real failovers alone.
+    /// Set if the link has topics besides those of real failovers, which then stay.
     rehearsed: Option<BTreeSet<&'a str>>,
 }
 
@@ -221,8 +230,7 @@ impl<'a> Search<'a> {
             let is_selected = (own_mirror.is_some() || of_link.has(&topic.name))
                 && asked.as_ref().is_none_or(|asked| asked.has(&local.name));
             if !is_selected
-                || self.keeps_promoted && is_promoted(local)
-                || local.is_failed_over() && self.rehearsed.as_ref().is_some_and(|names| !names.contains(&*local.name))
+                || self.is_kept(local)
                 || !self.is_related(local, own_mirror, topic)
                 || own_mirror.is_some_and(|mirror| self.is_in_order(mirror))
             {
@@ -241,6 +249,35 @@ impl<'a> Search<'a> {
             });
         }
         Ok(candidates)
+    }
+
+    /// Whether the topic has moved here for good, so that the command must name it.
+    fn is_kept(&self, topic: &Topic) -> bool {
+        self.keeps_promoted && is_promoted(topic)
+            || self.rehearsed.is_some() && topic.is_failed_over() && !topic.is_in_rehearsal()
+    }
+
+    fn notes_on_kept(&self) -> Vec<String> {
+        let kept = self.image.mirrors(&self.link.spec.name).filter(|(topic, _)| self.is_kept(topic));
+        kept.map(|(topic, _)| format!("`{}` has moved here and stays; --topics would undo that.", topic.name)).collect()
+    }
+
+    /// The selected topics of a rehearsal that cannot go back, with the reason.
+    fn orphans(&self, candidates: &[Candidate<'_>], topics: Option<&str>) -> Result<BTreeMap<String, Error>> {
+        const REASON: &str =
+            "its source is deleted, hidden or created again, so its rehearsal cannot end; delete it here";
+        let asked = topics.map(Selection::parse).transpose()?;
+        let returning: BTreeSet<&str> = candidates.iter().map(|candidate| &*candidate.local.name).collect();
+
+        let mut orphans = BTreeMap::new();
+        for (topic, mirror) in self.image.mirrors(&self.link.spec.name) {
+            let is_selected = self.is_same_source && asked.as_ref().is_none_or(|asked| asked.has(&topic.name));
+            let is_rehearsed = topic.is_in_rehearsal() && mirror.stage == Stage::Promoted;
+            if is_selected && is_rehearsed && !returning.contains(&*topic.name) {
+                orphans.insert(topic.name.to_string(), Error::Invalid(REASON.to_owned()));
+            }
+        }
+        Ok(orphans)
     }
 
     /// The promoted topics that were deleted here, and that the command would otherwise have turned into mirrors.

@@ -38,8 +38,12 @@ pub(super) async fn run(site: &Local, link: &str) -> Result<Drill> {
     let real = operate::find(&site.image(), link)?;
     let drill = rehearse(site, &real).await?;
 
-    let status = View::observe(site, &real).await.status;
+    let View { image, status, .. } = View::observe(site, &real).await;
     let link_behind_ms = behind_ms(&status)?;
+    if let Some((topic, _)) = image.mirrors(link).find(|(topic, _)| topic.is_in_rehearsal()) {
+        let why = format!("`{}` is in a rehearsal, which `thalweg link follow` ends", topic.name);
+        return Err(Error::Unavailable(format!("the recovery point of link `{link}` is unknown: {why}")));
+    }
     let recovery_point_ms = drill.recovery_point_ms.max(link_behind_ms);
 
     let preview = Switch { is_dry: true, ..failover_of(link) };

@@ -51,6 +51,11 @@ pub struct LeftSource {
 }
 
 impl Topic {
+    /// A failover below cluster level 7 looks the same.
+    pub fn is_in_rehearsal(&self) -> bool {
+        self.left_source().is_some_and(|left| left.fence == SourceFence::Rehearsed)
+    }
+
     /// `None` unless the topic was failed over.
     pub fn left_source(&self) -> Option<LeftSource> {
         if !self.is_failed_over() {

@@ -40,12 +40,13 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     }
 }
 
-/// The mirrors that a failback or `link follow` has begun, each with the version of that step.
+/// The mirrors that undo a switch or follow a failover at a cut, each with the version of that step.
 fn rewound_copies<S: Site>(lead: &Lead<S>, is_wanted: fn(Stage) -> bool) -> BTreeMap<String, MetadataVersion> {
     let image = lead.site.image();
     let mut copies = BTreeMap::new();
     for (topic, mirror) in image.mirrors(lead.name()) {
-        if mirror.has_returned && is_wanted(mirror.stage) {
+        // After any other switch, the source may lack a group only because the link could not read it.
+        if (mirror.undoes_switch || mirror.hands_back_unmarked) && is_wanted(mirror.stage) {
             copies.insert(topic.name.to_string(), mirror.began);
         }
     }
