@@ -203,7 +203,7 @@ fn the_end_of_a_rehearsal_leaves_real_switches_alone() {
     west.write("orders", &numbers(5..7));
     west.write("failed", &numbers(0..7));
 
-    west.run("link failover east --topics other --rehearsal");
+    west.run("link failover east --rehearsal");
     west.run("link follow east --force");
     west.says("link follow east --force", "`failed` has moved here and stays");
     for topic in ["orders", "failed"] {

@@ -133,7 +133,11 @@ pub(super) async fn fail_over(
         findings.others.extend(cuts::of_selection(view, selection, cut));
     }
 
-    if is_rehearsal && let Some(seen) = selected.iter().find(|seen| seen.mirror.source_fence.is_some()) {
+    // A rehearsal of the whole link leaves an earlier failover of some topics as it is.
+    if is_rehearsal
+        && (selection.is_some() || !is_needed)
+        && let Some(seen) = selected.iter().find(|seen| seen.mirror.source_fence.is_some())
+    {
         return Err(Refusal::NoRehearsal(seen.status.name.clone()).into());
     }
     let fencing = Fencing::plan(site, switching, is_rehearsal).await;
