@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 pub use command::{Command, Endpoint, Outcome, Rejection};
 pub use forks::{
-    Fork, ForkCause, ForkNumber, ForkStep, ForkedPartition, Forks, Missed, Removal, Vintage, clock_number,
+    Fork, ForkCause, ForkNumber, ForkStep, ForkedPartition, Forks, LostHistory, Missed, Removal, Vintage, clock_number,
 };
 pub use generation::{Branch, Generation};
 use imbl::ordmap::DiffItem;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
-use super::forks::term_after;
+use super::forks::{LostHistory, term_after};
 use super::{Forks, Leadership};
 
 /// A partition's replicas as assigned by the controller. Its leader changes the Raft membership to match, step by step.
@@ -48,6 +48,8 @@ pub struct Recovery {
     pub awaits_store: bool,
     /// It then stays closed until its node has recorded the fork (ADR 0077).
     pub awaits_fork: bool,
+    /// A later recovery that the metadata has lost, until the partition has forked.
+    pub lost: Option<LostHistory>,
 }
 
 impl Recovery {

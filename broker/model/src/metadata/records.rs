@@ -14,8 +14,9 @@ use uuid::Uuid;
 
 use super::links::Moved;
 use super::{
-    Branch, Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Forks, Generation, LeftSource, Link, Marks, Mirror,
-    MovedBy, MovedName, Origin, PartitionInfo, Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
+    Branch, Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Forks, Generation, LeftSource, Link, LostHistory,
+    Marks, Mirror, MovedBy, MovedName, Origin, PartitionInfo, Recovery, RemoteImage, Seat, SecurityChange, Succession,
+    Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -155,6 +156,8 @@ struct RecoveryRecord {
     awaits_store: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     awaits_fork: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lost: Option<LostHistory>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -450,6 +453,7 @@ impl PartitionRecord {
                 term: recovery.term.0,
                 awaits_store: recovery.awaits_store,
                 awaits_fork: recovery.awaits_fork,
+                lost: recovery.lost,
             }),
             forks: forks.clone(),
         }
@@ -473,6 +477,7 @@ impl PartitionRecord {
                 term: Term(record.term),
                 awaits_store: record.awaits_store,
                 awaits_fork: record.awaits_fork,
+                lost: record.lost,
             }),
             forks: self.forks,
             leadership: Arc::default(),

@@ -88,6 +88,9 @@ pub fn screen(host: &impl ReplicaHost, image: &ClusterImage) {
         let log = log.borrow();
         if let Some(reason) = judge(image, log.group(), log.descriptor()) {
             foreign.insert(log.group(), reason);
+            if reason == Foreign::Incarnation {
+                super::recovery::fork::note_lost(host, image, &log);
+            }
         }
     }
 

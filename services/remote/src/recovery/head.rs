@@ -1,7 +1,7 @@
 //! A *head* has a tiered partition's list, as its leader of one term had it last (`docs/formats/remote.md`). Sans-IO.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Forks};
 use thalweg_protocol::{KafkaOffset, PartitionIndex, ProducerId, TimestampMs};
 use thalweg_raft_types::remote::{ObjectId, SegmentList, Span, put_epochs, take_epochs};
 use thalweg_raft_types::{RaftIndex, Term};
@@ -73,6 +73,11 @@ impl ListedHead {
     pub(super) fn supersedes(&self, other: &Self) -> bool {
         let is_higher = (self.claim, self.term) > (other.claim, other.term);
         self.partition == other.partition && is_higher && self.modified >= other.modified
+    }
+
+    /// Whether the other is of a recovery that the metadata has lost, and the partition has gone on without it.
+    pub(super) fn outlives(&self, other: &Self, forks: &Forks) -> bool {
+        forks.explain(self.term) && !forks.explain(other.term) && self.modified > other.modified
     }
 }
 

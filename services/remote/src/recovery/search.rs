@@ -82,8 +82,13 @@ impl Search {
         let mut listed = self.heads.get(&partition).cloned().unwrap_or_default();
         listed.sort_by_key(|head| head.term.0);
 
+        let forks = forks_of(topic, index).filter(|_| !shared.site.image().generation.is_first());
+        let is_replaced = |head: &ListedHead| {
+            listed.iter().any(|other| other.supersedes(head) || forks.is_some_and(|forks| other.outlives(head, forks)))
+        };
+
         let mut copies = Copies::default();
-        for head in listed.iter().rev().filter(|head| !listed.iter().any(|other| other.supersedes(head))) {
+        for head in listed.iter().rev().filter(|head| !is_replaced(head)) {
             let path = head.path(self.owner);
             let file = shared.bucket.get(&path, None).await?;
             let opened = head::open(&shared.site.keys(), &file).map_err(|error| match error {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
-use thalweg_testkit::{Broker, Cluster, Options, Signal};
+use thalweg_testkit::{Broker, Cluster, Options, Signal, try_operate};
 
 use super::lost_majority::{await_nobody_leads, await_that, keep, report};
 use crate::cluster::client::{PATIENCE, config, producer, read, send};
@@ -84,6 +84,12 @@ fn a_replica_that_only_the_lost_nodes_recovered_stops_no_current_one() {
     send(&producer(&cluster.bootstrap()), TOPIC, 0, "after");
 
     assert_eq!(read(&cluster.bootstrap(), TOPIC, 0), ["before", "kept", "after"]);
+
+    // A reader of the lost record repeats the one in its place.
+    await_that("the partition has not forked", cluster.get(1), || {
+        let described = try_operate(cluster.get(1).bootstrap(), "topic describe orders --json").unwrap_or_default();
+        serde_json::from_str(&described).is_ok_and(|it: serde_json::Value| it["topics"][0]["forks"][0]["offset"] == 1)
+    });
     for id in [1, 4] {
         assert!(!cluster.node(id).log().contains("which stops"), "{}", cluster.node(id).log_tail());
     }

@@ -4,6 +4,7 @@
 //! coordinators and the registry then follow the record, each on its own.
 
 mod failbacks;
+mod lost;
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -16,6 +17,7 @@ use thalweg_raft_types::{GroupId, Term};
 use uuid::Uuid;
 
 pub use self::failbacks::{Missed, Removal, Vintage};
+pub use self::lost::LostHistory;
 use super::{
     ClusterImage, ClusterLevel, Command, LinkChange, Origin, Outcome, PartitionInfo, Rejection, RemoteCommand, Topic,
 };
@@ -276,6 +278,10 @@ pub enum ForkStep {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         shared: Option<i64>,
     },
+    /// Reports the history of a recovery that the metadata has lost. It forks nothing yet.
+    Lost { id: Uuid, partition: i32, history: LostHistory },
+    /// Forks a partition that has such a report, at its leader's `log_start` or later.
+    AfterLost { id: Uuid, partition: i32, log_start: i64 },
     /// Forks the topics that the change promotes after a cut, or that it lets follow after their return.
     Link(Box<LinkChange>),
     /// Forks the topic that the change restores.
@@ -364,11 +370,23 @@ impl ClusterImage {
     }
 
     /// A repeated step changes nothing, and so forks nothing.
-    pub(super) fn fork(&mut self, step: ForkStep, known: LeaderEpoch, date: TimestampMs) -> Result<Outcome, Rejection> {
+    pub(super) fn fork(
+        &mut self,
+        step: ForkStep,
+        mut known: LeaderEpoch,
+        date: TimestampMs,
+    ) -> Result<Outcome, Rejection> {
         let forks = match step {
             ForkStep::Recovery { id, partition, incarnation, offset, shared } => {
                 let shared = shared.map(KafkaOffset);
                 self.open_recovered(id, PartitionIndex(partition), incarnation, KafkaOffset(offset), shared)?
+            }
+            ForkStep::Lost { id, partition, history } => self.note_lost(id, partition, history).map(|()| Vec::new())?,
+            ForkStep::AfterLost { id, partition, log_start } => {
+                let left = self.leave_lost(id, PartitionIndex(partition), KafkaOffset(log_start))?;
+                let Some((fork, epoch)) = left else { return Ok(Outcome::Done) };
+                known = known.max(epoch);
+                vec![fork]
             }
             ForkStep::Link(change) => self.execute_and_find_forks(Command::from(*change))?,
             ForkStep::Remote(change) => self.execute_and_find_forks(Command::from(*change))?,

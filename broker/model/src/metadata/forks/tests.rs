@@ -242,6 +242,28 @@ fn a_partition_that_is_added_after_a_recovery_of_the_metadata_lowers_all_positio
 }
 
 #[test]
+fn a_lost_recovery_forks_once_and_not_before_the_logs_start() {
+    let epochs = [(LeaderEpoch(2), KafkaOffset(0)), (LeaderEpoch(10_003), KafkaOffset(10))];
+    let lost = |image: &ClusterImage| image.lost_history(info(image), &epochs, KafkaOffset(20), Term(10_004));
+    let apply =
+        |image: &mut ClusterImage, step| image.apply(Command::Fork { step, known_epoch: 3, date_ms: 0 }).unwrap();
+
+    for (log_start, expected) in [(0, 10), (15, 15)] {
+        let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+        let history = lost(&image).unwrap();
+        for _ in 0..2 {
+            apply(&mut image, ForkStep::Lost { id: ID, partition: 0, history });
+            apply(&mut image, ForkStep::AfterLost { id: ID, partition: 0, log_start });
+        }
+
+        let forks = &info(&image).forks;
+        assert_eq!(forks.iter().map(|fork| fork.offset.0).collect::<Vec<_>>(), [expected]);
+        assert_eq!([3, 10_004, 20_005].map(|term| forks.explain(Term(term))), [true, false, true]);
+        assert_eq!(lost(&image), None);
+    }
+}
+
+#[test]
 fn only_a_copy_from_before_a_failback_has_missed_it() {
     let rehearsal = forks(&[(ForkCause::Failover, 3, 7, 500_000), (ForkCause::Failback, 3, 500_001, 510_001)]);
     let mut repair = forks(&[(ForkCause::Failback, 3, 11_003, 510_001)]);

@@ -1,11 +1,12 @@
 //! The last step of a recovery: the kept replica's node records the fork, which opens the replica (ADR 0077).
+//! A recovery that the metadata has lost gets its fork here too.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use thalweg_model::limits::MEMBER_COMMANDS_MAX;
-use thalweg_model::metadata::{ClusterImage, Command, ForkStep, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, Command, ForkStep, LostHistory, PartitionInfo};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::Signal;
@@ -19,6 +20,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(in crate::replication) struct UnrecordedForks {
     groups: RefCell<BTreeSet<GroupId>>,
+    /// The histories of lost recoveries that this core has yet to report.
+    lost: RefCell<BTreeMap<GroupId, LostHistory>>,
     added: Signal,
 }
 
@@ -31,7 +34,21 @@ pub(in crate::replication) fn note(host: &impl ReplicaHost, info: &PartitionInfo
     }
 }
 
+/// Schedules the report of a log whose incarnation the image lacks.
+pub(in crate::replication) fn note_lost(host: &impl ReplicaHost, image: &ClusterImage, log: &PartitionLog) {
+    let Some(info) = image.partition_of_group(log.group()) else { return };
+    if let Some(history) = image.lost_history(info, &log.epochs(), log.next_offset(), log.hard_state().term) {
+        let unrecorded = &host.replicas().unrecorded_forks;
+        unrecorded.lost.borrow_mut().insert(info.group, history);
+        unrecorded.added.raise();
+    }
+}
+
 fn is_due(host: &impl ReplicaHost, info: &PartitionInfo) -> bool {
+    is_kept_here(host, info) || info.recovery.lost.is_some() && info.replicas.contains(&host.replicas().node.0)
+}
+
+fn is_kept_here(host: &impl ReplicaHost, info: &PartitionInfo) -> bool {
     let recovery = info.recovery;
     recovery.awaits_fork
         && !recovery.awaits_store
@@ -42,6 +59,11 @@ pub(super) async fn run(host: impl ReplicaHost) {
     let unrecorded = &host.replicas().unrecorded_forks;
     loop {
         let seen = unrecorded.added.count();
+        if !report_lost(&host).await {
+            host.sleep(RETRY_INTERVAL).await;
+            continue;
+        }
+
         let image = host.metadata();
         let is_still_due = |group: &GroupId| image.partition_of_group(*group).is_some_and(|info| is_due(&host, info));
         unrecorded.groups.borrow_mut().retain(is_still_due);
@@ -59,6 +81,27 @@ pub(super) async fn run(host: impl ReplicaHost) {
     }
 }
 
+/// Returns whether all reports are made.
+async fn report_lost(host: &impl ReplicaHost) -> bool {
+    let unreported = &host.replicas().unrecorded_forks.lost;
+    let some: Vec<_> =
+        unreported.borrow().iter().take(MEMBER_COMMANDS_MAX).map(|(group, lost)| (*group, *lost)).collect();
+    let report = |(group, history): &(GroupId, LostHistory)| {
+        let image = host.metadata();
+        let (name, index) = image.groups.get(group)?;
+        let step = ForkStep::Lost { id: image.topic(name)?.id, partition: index.0, history: *history };
+        Some(Command::Fork { step, known_epoch: 0, date_ms: host.timestamp().0 })
+    };
+
+    let commands: Vec<Command> = some.iter().filter_map(report).collect();
+    if !commands.is_empty() && host.submit(commands).await.is_err() {
+        return false;
+    }
+    let mut unreported = unreported.borrow_mut();
+    some.iter().for_each(|(group, _)| _ = unreported.remove(group));
+    unreported.is_empty()
+}
+
 async fn record(host: &impl ReplicaHost, commands: Vec<Command>) -> bool {
     // A crash must not shorten a log below the offset that the metadata names.
     if host.store().sync().await.is_err() {
@@ -69,7 +112,7 @@ async fn record(host: &impl ReplicaHost, commands: Vec<Command>) -> bool {
     outcome.inspect_err(|error| tracing::debug!(%error, "cannot record the fork of a recovery; retrying")).is_ok()
 }
 
-/// `None` until the kept log has begun the incarnation, and is at rest.
+/// `None` until the kept log has begun the incarnation, and is at rest. After a lost recovery, only the leader has one.
 fn command(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Option<Command> {
     let (name, index) = image.groups.get(&group)?;
     let topic = image.topic(name)?;
@@ -78,7 +121,12 @@ fn command(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Opt
 
     let log = host.store().log(group)?;
     let log = log.borrow();
-    if log.descriptor().incarnation != recovery.incarnation || log.is_rewinding() {
+    if recovery.lost.is_some() && !recovery.is_closed() {
+        let step = ForkStep::AfterLost { id: topic.id, partition: index.0, log_start: log.log_start_offset().0 };
+        let known_epoch = log.hard_state().term.leader_epoch().0;
+        return host.replicas().serves(group).then(|| Command::Fork { step, known_epoch, date_ms: host.timestamp().0 });
+    }
+    if log.descriptor().incarnation != recovery.incarnation || log.is_rewinding() || !is_kept_here(host, info) {
         return None;
     }
 
