@@ -134,8 +134,9 @@ pub(super) async fn fail_over(
     }
 
     // A rehearsal of the whole link leaves an earlier failover of some topics as it is.
+    let has_others = selected.iter().any(|seen| is_unswitched(seen) || seen.topic.is_in_rehearsal());
     if is_rehearsal
-        && (selection.is_some() || !is_needed)
+        && (selection.is_some() || !has_others)
         && let Some(seen) = selected.iter().find(|seen| seen.mirror.source_fence.is_some())
     {
         return Err(Refusal::NoRehearsal(seen.status.name.clone()).into());

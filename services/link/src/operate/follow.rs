@@ -20,7 +20,7 @@ use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
 use crate::lead::entries;
 use crate::lead::missing::{Listing, Missing};
-use crate::lead::plan::{self, Skip};
+use crate::lead::plan::{self, SCHEMAS_TOPIC, Skip};
 use crate::lead::positions::Moved;
 use crate::lead::watch::has_only_aborts;
 use crate::{Error, Record, Result, Site, SourceCluster as _, remote};
@@ -57,6 +57,18 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let candidates = search.candidates(&listing, request.topics.as_deref())?;
     let orphans = search.orphans(&candidates, request.topics.as_deref())?;
     let Returns { mirrors, mut failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
+    // Afterwards the link has mirrors again, and a repetition would take such a topic for one that has moved for good.
+    let is_switched = |topic: &Topic| topic.active_mirror().is_none() && !topic.is_in_rehearsal();
+    if before.state != LinkState::Active
+        && request.topics.is_none()
+        && let Some((topic, error)) =
+            failed.iter().find(|(topic, _)| image.topic(topic).is_some_and(|it| is_switched(it)))
+    {
+        return Err(Error::Unavailable(format!(
+            "nothing was done, because `{topic}` cannot go back yet: {error}; repeat the command, or name the others \
+             with --topics"
+        )));
+    }
     failed.extend(orphans);
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
     let readmitted = search.deleted_topics(request.topics.as_deref())?;
@@ -98,7 +110,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let moved = Moved::find_in(site, &before, names.clone()).await;
     plan.notes.extend(moved.handed_back());
 
-    let findings = find_losses(site, &image, &plan, losses).await;
+    let findings = find_losses(site, &image, &plan, losses, !kept.is_empty()).await;
     plan.losses = findings.all();
     if request.is_dry {
         return Ok(plan);
@@ -162,7 +174,13 @@ fn readmission_note(image: &ClusterImage, link: &str, topic: &str) -> String {
 }
 
 /// Adds the losses of the plan's rewinds to the `known` ones.
-async fn find_losses(site: &impl Site, image: &ClusterImage, plan: &Plan, known: Losses) -> Findings {
+async fn find_losses(
+    site: &impl Site,
+    image: &ClusterImage,
+    plan: &Plan,
+    known: Losses,
+    has_kept_topics: bool,
+) -> Findings {
     let mut findings = Findings { others: known, ..Findings::default() };
     for planned in plan.topics.iter().filter(|planned| !planned.beyond.is_empty()) {
         // To remove a mirror's records that its source has lost is the command's purpose.
@@ -171,6 +189,11 @@ async fn find_losses(site: &impl Site, image: &ClusterImage, plan: &Plan, known:
             let offsets = planned.beyond.iter().map(|(_, fork, end)| end.abs_diff(*fork)).sum();
             let detail = "it takes writes here, and has records that the source lacks; --force sets them aside";
             findings.forcible.push(of_topic(LossKind::RemovedRecords, &planned.name, detail).of_records(offsets));
+
+            if has_kept_topics && planned.name == SCHEMAS_TOPIC {
+                let detail = "the topics that stay here may have records with its later schemas, which would be gone";
+                findings.others.push(of_topic(LossKind::RemovedRecords, &planned.name, detail));
+            }
         }
     }
     findings
@@ -253,7 +276,8 @@ impl<'a> Search<'a> {
 
     /// Whether the topic has moved here for good, so that the command must name it.
     fn is_kept(&self, topic: &Topic) -> bool {
-        self.keeps_promoted && is_promoted(topic)
+        let has_moved_first = topic.mirror.as_ref().is_some_and(|mirror| mirror.has_moved_first);
+        self.keeps_promoted && (is_promoted(topic) || has_moved_first)
             || self.rehearsed.is_some() && topic.is_failed_over() && !topic.is_in_rehearsal()
     }
 

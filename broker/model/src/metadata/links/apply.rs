@@ -159,6 +159,7 @@ impl ClusterImage {
         let changed = Link { state, ..Link::clone(link) };
         if is_switch {
             self.spare_entries_of(&name);
+            self.note_earlier_failovers(&name)?;
         }
         self.links.insert(name.into(), Arc::new(changed));
         Ok(())
@@ -254,6 +255,7 @@ impl ClusterImage {
                 source_fence: None,
                 undoes_switch,
                 hands_back_unmarked: hands_back_unmarked && !undoes_switch,
+                has_moved_first: false,
                 keeps_transactions: false,
             }));
         };
@@ -268,7 +270,7 @@ impl ClusterImage {
         Ok(())
     }
 
-    fn mirror_ids(&self, link: &str, is_wanted: impl Fn(&Mirror) -> bool) -> Vec<Uuid> {
+    pub(super) fn mirror_ids(&self, link: &str, is_wanted: impl Fn(&Mirror) -> bool) -> Vec<Uuid> {
         self.mirrors(link).filter(|(_, mirror)| is_wanted(mirror)).map(|(topic, _)| topic.id).collect()
     }
 

@@ -89,6 +89,9 @@ pub struct Mirror {
     /// This copy has handed back the positions that were committed before the topic ever was a mirror.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hands_back_unmarked: bool,
+    /// A real failover had moved it before the link's other topics.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_moved_first: bool,
     /// For [`Stage::Draining`]: the operator has not accepted that open transactions are aborted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_transactions: bool,

@@ -7,7 +7,7 @@ use thalweg_messages::link::{MetadataVersion, Stage, TopicGeneration};
 use uuid::Uuid;
 
 use super::{SourceFence, UnfencedSource};
-use crate::metadata::{ClusterImage, ClusterLevel, Topic};
+use crate::metadata::{ClusterImage, ClusterLevel, Rejection, Topic};
 
 /// A name for which a link creates no mirror.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -22,6 +22,7 @@ pub struct MovedName {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MovedBy {
+    /// Or a real failover before that of the whole link, which also moves a topic for good.
     Promotion,
     Failover,
     /// Another cluster had taken the topic over from this one, so the link's source must stay fenced.
@@ -107,12 +108,27 @@ impl ClusterImage {
         let name = MovedName { link: mirror.link.clone(), topic: topic.name.to_string() };
         let by = if topic.fence.is_some() {
             MovedBy::LaterSwitch
-        } else if topic.is_failed_over() {
+        } else if topic.is_failed_over() && !mirror.has_moved_first {
             MovedBy::Failover
         } else {
             MovedBy::Promotion
         };
         self.moved.insert(name, Moved { by, left: topic.left_source() });
+    }
+
+    /// The whole link is switching. To undo that must not undo the real failovers before it.
+    pub(super) fn note_earlier_failovers(&mut self, link: &str) -> Result<(), Rejection> {
+        for id in self.mirror_ids(link, |mirror| mirror.stage == Stage::Promoted && mirror.source_fence.is_some()) {
+            self.change_mirror(id, |mirror| mirror.has_moved_first = true)?;
+        }
+
+        let is_real = |moved: &Moved| moved.left.is_some_and(|left| left.fence != SourceFence::Rehearsed);
+        let deleted = self.moved_topics(link).filter(|(_, moved)| moved.by == MovedBy::Failover && is_real(moved));
+        let deleted: Vec<_> = deleted.map(|(topic, moved)| (topic.to_owned(), moved)).collect();
+        for (topic, moved) in deleted {
+            self.moved.insert(MovedName { link: link.to_owned(), topic }, Moved { by: MovedBy::Promotion, ..moved });
+        }
+        Ok(())
     }
 
     pub(super) fn set_moved_fence(

@@ -1,5 +1,6 @@
 //! The losses of a failover that follow from its cut, or from an unfinished copy. Sans-IO.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use thalweg_messages::link::{Cut, MirrorCut};
@@ -83,7 +84,12 @@ pub(in crate::operate) fn of_selection(view: &View, selection: &Selection, cut: 
     let ties = Components::of_log(log).ties_with(&is_selected);
 
     let staying = view.mirrors().filter(|seen| seen.mirror.stage.is_copying() && !selection.has(&seen.status.name));
-    let tied = staying.filter(|seen| ties.iter().any(|tie| tie.topics.contains(seen.source_name)));
+    // The link would go on copying the positions in their inputs, without the results.
+    let groups = ties.iter().flat_map(|tie| &tie.groups).filter_map(|group| cut.groups.get(group));
+    let inputs: BTreeSet<&str> = groups.flat_map(|topics| topics.keys()).map(String::as_str).collect();
+    let is_tied = |name: &str| inputs.contains(name) || ties.iter().any(|tie| tie.topics.contains(name));
+
+    let tied = staying.filter(|seen| is_tied(seen.source_name));
     let detail = "it may share transactions with these topics, and would get later ones in part; add it to --topics";
     tied.map(|seen| of_topic(LossKind::SplitTransactions, &seen.status.name, detail)).collect()
 }
