@@ -122,6 +122,17 @@ impl ClusterImage {
         may_be_of_unknown_branch || self.branches.iter().any(|branch| branch.may_have_lost(group))
     }
 
+    pub(super) fn last_branch_version(&self) -> u64 {
+        self.branches.last().map_or(0, |branch| branch.version)
+    }
+
+    /// Whether a lost line has started this incarnation, after the last command that this line shares with it.
+    pub fn is_lost_incarnation(&self, incarnation: Incarnation) -> bool {
+        let is_skipped =
+            |branch: &Branch| (branch.version + 1..=branch.resume(branch.version)).contains(&incarnation.0);
+        self.branches.iter().any(is_skipped)
+    }
+
     /// Whether this group id is older than the last recovery.
     pub(super) fn precedes_recovery(&self, group: GroupId) -> bool {
         self.branches.last().is_some_and(|branch| group.0 <= branch.group)

@@ -152,7 +152,8 @@ impl PartitionInfo {
     /// Starts an incarnation whose only replica is on `node`.
     pub(super) fn recover(&mut self, node: i32, home: Uuid, known_term: Term, version: u64) {
         let term = term_after(known_term.max(self.known_term()));
-        self.recovery = Recovery { incarnation: Incarnation(version), term, ..Recovery::default() };
+        self.recovery =
+            Recovery { incarnation: Incarnation(version), term, lost: self.recovery.lost, ..Recovery::default() };
         self.leadership = Arc::default();
         let unrestored = std::mem::take(&mut self.kept_of);
         self.reduce_to(node, Seat::founder(home), version);

@@ -86,11 +86,13 @@ pub fn screen(host: &impl ReplicaHost, image: &ClusterImage) {
     let mut foreign = BTreeMap::new();
     for log in host.store().logs() {
         let log = log.borrow();
-        if let Some(reason) = judge(image, log.group(), log.descriptor()) {
-            foreign.insert(log.group(), reason);
-            if reason == Foreign::Incarnation {
-                super::recovery::fork::note_lost(host, image, &log);
-            }
+        let reason = judge(image, log.group(), log.descriptor());
+        foreign.extend(reason.map(|reason| (log.group(), reason)));
+
+        // A later recovery of the partition may have passed the lost incarnation.
+        let is_lost = reason.is_none() && image.is_lost_incarnation(log.descriptor().incarnation);
+        if is_lost || reason == Some(Foreign::Incarnation) {
+            super::recovery::fork::note_lost(host, image, &log);
         }
     }
 

@@ -78,8 +78,7 @@ pub async fn lower<'a>(
 
 fn doubt(forks: &Forks, offset: i64, epoch: Option<i32>, is_member: bool, now: TimestampMs) -> Option<Doubt> {
     let last = forks.last()?;
-    let may_be_recent = |date: TimestampMs| date.0 == 0 || date.0 >= now.0 - RECENT_FORK_MS;
-    let recent = || forks.iter().filter(|fork| may_be_recent(fork.date) && fork.offset.0 < offset);
+    let recent = || forks.iter().filter(|fork| fork.date.0 >= now.0 - RECENT_FORK_MS && fork.offset.0 < offset);
     let recent_fork = recent().map(|fork| fork.offset.0).min();
 
     let is_doubtful = match epoch {

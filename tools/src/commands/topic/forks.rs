@@ -30,7 +30,7 @@ pub(crate) fn text_of(forks: &[PartitionFork]) -> String {
             fork.offset.to_string(),
             fork.epoch.to_string(),
             fork.cause.clone(),
-            if fork.date_ms == 0 { "-".to_owned() } else { format_ms(fork.date_ms) },
+            format_ms(fork.date_ms),
         ]);
     }
     format!(

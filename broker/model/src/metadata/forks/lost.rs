@@ -2,38 +2,50 @@
 //! may have positions in the lost history.
 //!
 //! A replica of that history reports where it began. The partition's leader then records the fork, because only it knows
-//! the log's start, before which a reader would reset.
+//! the present log.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex};
 use thalweg_raft_types::Term;
 use uuid::Uuid;
 
-use super::{ELECTIONS_MAX, ForkCause, Forks, TopicFork, term_after};
-use crate::metadata::{ClusterImage, ClusterLevel, PartitionInfo, Rejection};
+use super::{ELECTIONS_MAX, ForkCause, ForkNumber, Forks, TERMS_SKIPPED, TopicFork, term_after};
+use crate::metadata::{ClusterImage, ClusterLevel, PartitionInfo, Rejection, Topic};
 
-/// The history of a lost recovery.
+/// The history that only a lost line of the metadata knew.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LostHistory {
     /// The offset of its first own record.
     pub offset: i64,
+    /// The leader epoch of the record before that, if it is known. The present history may end that epoch earlier.
+    pub epoch_before: Option<i32>,
     /// Its last term.
     pub term: u64,
+}
+
+impl LostHistory {
+    fn merged(self, other: Self) -> Self {
+        Self {
+            offset: self.offset.min(other.offset),
+            epoch_before: self.epoch_before.into_iter().chain(other.epoch_before).min(),
+            term: self.term.max(other.term),
+        }
+    }
 }
 
 impl Forks {
     /// Whether this term follows one of the forks by elections alone.
     pub fn explain(&self, term: Term) -> bool {
-        let is_near = |first: Term| term.0.checked_sub(first.0).is_some_and(|elections| elections < ELECTIONS_MAX);
-        is_near(Term::ZERO) || self.iter().any(|fork| is_near(Term::from(fork.epoch)))
+        follows(Term::ZERO, term) || self.iter().any(|fork| follows(Term::from(fork.epoch), term))
     }
 }
 
 impl ClusterImage {
-    /// The history of a log from a lost line of the metadata, unless the partition has forked since.
+    /// The history of a log whose incarnation the image lacks. `None` if it has none of its own.
     pub fn lost_history(
         &self,
         info: &PartitionInfo,
@@ -41,49 +53,78 @@ impl ClusterImage {
         end: KafkaOffset,
         term: Term,
     ) -> Option<LostHistory> {
-        let first_unknown = info.known_term().0 + ELECTIONS_MAX;
-        if self.level < ClusterLevel::SAFEGUARDS || term.0 < first_unknown {
+        let is_known = |term: Term| info.forks.explain(term) || follows(info.recovery.term, term);
+        if self.level < ClusterLevel::SAFEGUARDS || is_known(term) {
             return None;
         }
 
-        let mut before = Term::ZERO;
-        let first_own = epochs.iter().find(|(epoch, _)| {
-            let own = Term::from(*epoch);
-            let has_skipped = own.0 >= std::mem::replace(&mut before, own).0 + ELECTIONS_MAX;
-            has_skipped && own.0 >= first_unknown
-        });
-        Some(LostHistory { offset: first_own.map_or(end, |(_, first)| *first).0, term: term.0 })
+        let mut history = LostHistory { offset: end.0, epoch_before: None, term: term.0 };
+        for (epoch, first) in epochs.iter().copied() {
+            let before = Term::from(LeaderEpoch(history.epoch_before.unwrap_or(0)));
+            if !follows(before, Term::from(epoch)) && !is_known(Term::from(epoch)) {
+                history.offset = first.0;
+                break;
+            }
+            history.epoch_before = Some(epoch.0);
+        }
+        Some(history)
     }
 
+    /// Changes nothing if a fork after the recovery of the metadata has sent the readers back that far.
     pub(super) fn note_lost(&mut self, id: Uuid, partition: i32, lost: LostHistory) -> Result<(), Rejection> {
         // A mirror has its source's records in every history.
         if self.topic_by_id(id).is_none_or(|topic| topic.active_mirror().is_some()) {
             return Ok(());
         }
 
+        let branch = ForkNumber(self.last_branch_version());
         let note = |info: &mut PartitionInfo| {
-            if lost.term >= info.known_term().0 + ELECTIONS_MAX {
-                let known = info.recovery.lost.unwrap_or(lost);
-                let (offset, term) = (known.offset.min(lost.offset), known.term.max(lost.term));
-                info.recovery.lost = Some(LostHistory { offset, term });
+            if info.forks.offset_after(branch).is_none_or(|forked| forked.0 > lost.offset) {
+                info.recovery.lost = Some(info.recovery.lost.map_or(lost, |known| known.merged(lost)));
             }
         };
         self.change_partition(id, partition, note).map(drop)
     }
 
-    /// Returns the fork, and an epoch above all of the lost history. `None` if that is done.
+    /// A lost line may have added these partitions too, and the coordinators may have outlasted it with positions there.
+    pub(super) fn note_lost_additions(&mut self, id: Uuid, first: usize) -> Result<(), Rejection> {
+        let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
+        let is_older = topic.partitions.first().is_some_and(|info| self.precedes_recovery(info.group));
+        if self.level < ClusterLevel::SAFEGUARDS || !is_older || topic.active_mirror().is_some() {
+            return Ok(());
+        }
+
+        let earlier_lines = u64::from(self.generation.number.saturating_sub(1));
+        let note = |topic: &mut Topic| {
+            for info in topic.partitions.iter_mut().skip(first) {
+                let term = info.known_term().0 + earlier_lines * TERMS_SKIPPED;
+                info.recovery.lost = Some(LostHistory { offset: 0, epoch_before: None, term });
+            }
+        };
+        self.change_topic(id, note).map(drop)
+    }
+
+    /// Returns the fork, and an epoch above all of the lost history. `None` if that is done, or a further report has come.
     pub(super) fn leave_lost(
         &mut self,
         id: Uuid,
         index: PartitionIndex,
-        log_start: KafkaOffset,
+        lost: LostHistory,
+        unshared: Range<KafkaOffset>,
     ) -> Result<Option<(TopicFork, LeaderEpoch)>, Rejection> {
         let info = self.topic_by_id(id).and_then(|topic| topic.partition(index));
-        let Some(lost) = info.and_then(|info| info.recovery.lost) else { return Ok(None) };
+        if info.and_then(|info| info.recovery.lost) != Some(lost) {
+            return Ok(None);
+        }
         self.change_partition(id, index.0, |info| info.recovery.lost = None)?;
 
-        let offsets = BTreeMap::from([(index, KafkaOffset(lost.offset).max(log_start))]);
-        let fork = TopicFork { id, cause: ForkCause::Recovery, offsets, shared: None };
+        let offsets = BTreeMap::from([(index, unshared.end)]);
+        let fork = TopicFork { id, cause: ForkCause::Recovery, offsets, shared: Some(unshared.start) };
         Ok(Some((fork, term_after(Term(lost.term)).leader_epoch())))
     }
+}
+
+/// Whether elections alone lead from the first term to the other.
+fn follows(first: Term, other: Term) -> bool {
+    other.0.checked_sub(first.0).is_some_and(|elections| elections < ELECTIONS_MAX)
 }

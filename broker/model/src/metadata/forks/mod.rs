@@ -97,7 +97,6 @@ pub struct Fork {
     /// Present for a failback, and for a fork that has taken the place of one.
     pub removal: Option<Removal>,
     pub cause: ForkCause,
-    /// Zero if it is unknown.
     pub date: TimestampMs,
 }
 
@@ -280,8 +279,8 @@ pub enum ForkStep {
     },
     /// Reports the history of a recovery that the metadata has lost. It forks nothing yet.
     Lost { id: Uuid, partition: i32, history: LostHistory },
-    /// Forks a partition that has such a report, at its leader's `log_start` or later.
-    AfterLost { id: Uuid, partition: i32, log_start: i64 },
+    /// Forks a partition that has such a report, where its leader's log parts from that history. The log ends at `end`.
+    AfterLost { id: Uuid, partition: i32, history: LostHistory, shared: i64, end: i64 },
     /// Forks the topics that the change promotes after a cut, or that it lets follow after their return.
     Link(Box<LinkChange>),
     /// Forks the topic that the change restores.
@@ -382,8 +381,9 @@ impl ClusterImage {
                 self.open_recovered(id, PartitionIndex(partition), incarnation, KafkaOffset(offset), shared)?
             }
             ForkStep::Lost { id, partition, history } => self.note_lost(id, partition, history).map(|()| Vec::new())?,
-            ForkStep::AfterLost { id, partition, log_start } => {
-                let left = self.leave_lost(id, PartitionIndex(partition), KafkaOffset(log_start))?;
+            ForkStep::AfterLost { id, partition, history, shared, end } => {
+                let left =
+                    self.leave_lost(id, PartitionIndex(partition), history, KafkaOffset(shared)..KafkaOffset(end))?;
                 let Some((fork, epoch)) = left else { return Ok(Outcome::Done) };
                 known = known.max(epoch);
                 vec![fork]
@@ -434,38 +434,15 @@ impl ClusterImage {
         let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
         let own_forks = topic.partitions.iter().take(first).flat_map(|info| info.forks.own());
         let of_topic = own_forks.filter(|fork| fork.cause != ForkCause::Recovery);
-        let last = of_topic.max_by_key(|fork| fork.epoch).copied();
-        let Some(fork) = self.fork_from_lost_metadata(topic, last).or(last) else { return Ok(Outcome::Done) };
-
-        let name = self.names.get(&id).ok_or(Rejection::UnknownTopic)?;
-        let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
-        for info in topic.partitions.iter_mut().skip(first) {
-            info.forks.push(Fork { offset: KafkaOffset::ZERO, kept_end: KafkaOffset::ZERO, ..fork });
-            self.forked.insert((fork.number, info.group));
+        if let Some(last) = of_topic.max_by_key(|fork| fork.epoch).copied() {
+            let name = self.names.get(&id).ok_or(Rejection::UnknownTopic)?;
+            let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
+            for info in topic.partitions.iter_mut().skip(first) {
+                info.forks.push(Fork { offset: KafkaOffset::ZERO, kept_end: KafkaOffset::ZERO, ..last });
+                self.forked.insert((last.number, info.group));
+            }
         }
-        Ok(Outcome::Done)
-    }
-
-    /// For a topic that is older than a recovery of the metadata. The coordinators may have outlasted that, with
-    /// positions in partitions that only the lost metadata had, so this fork is a new one to them.
-    fn fork_from_lost_metadata(&self, topic: &Topic, last: Option<Fork>) -> Option<Fork> {
-        if self.level < ClusterLevel::SAFEGUARDS || !self.precedes_recovery(topic.partitions.first()?.group) {
-            return None;
-        }
-
-        let known_epoch = last.map_or(LeaderEpoch::default(), |fork| fork.epoch);
-        let term = Term::from(known_epoch).0 + TERMS_SKIPPED * u64::from(self.generation.number);
-        Some(Fork {
-            number: ForkNumber(self.version),
-            offset: KafkaOffset::ZERO,
-            kept_end: KafkaOffset::ZERO,
-            epoch: Term(term.min(SKIPPING_TERM_MAX)).leader_epoch().max(known_epoch),
-            known_epoch,
-            round: self.remote.round,
-            removal: None,
-            cause: ForkCause::Recovery,
-            date: TimestampMs(0),
-        })
+        self.note_lost_additions(id, first).map(|()| Outcome::Done)
     }
 
     fn record_fork(&mut self, fork: &TopicFork, known: LeaderEpoch, date: TimestampMs) -> Result<(), Rejection> {

@@ -231,36 +231,32 @@ fn a_partition_that_is_added_after_a_restore_shares_no_epoch_with_the_original()
 }
 
 #[test]
-fn a_partition_that_is_added_after_a_recovery_of_the_metadata_lowers_all_positions() {
+fn a_partition_that_is_added_after_a_recovery_of_the_metadata_awaits_a_fork_at_its_start() {
     let mut image = with_topic(ClusterLevel::SAFEGUARDS);
     image.apply(Command::AddPartitions { id: ID, existing: 2, assignments: vec![vec![1]] }).unwrap();
-    assert_eq!(image.last_fork(), ForkNumber::NONE);
-
     image.go_on_alone(image.generation.next(thalweg_protocol::NodeId(1)), &[], None);
     image.apply(Command::AddPartitions { id: ID, existing: 3, assignments: vec![vec![1]] }).unwrap();
-    assert_eq!(offsets_after(&image, ForkNumber::NONE), [0]);
+
+    let lost = image.topic("t").unwrap().partitions.iter().map(|info| Some(info.recovery.lost?.offset));
+    assert_eq!(lost.collect::<Vec<_>>(), [None, None, None, Some(0)]);
 }
 
 #[test]
-fn a_lost_recovery_forks_once_and_not_before_the_logs_start() {
-    let epochs = [(LeaderEpoch(2), KafkaOffset(0)), (LeaderEpoch(10_003), KafkaOffset(10))];
-    let lost = |image: &ClusterImage| image.lost_history(info(image), &epochs, KafkaOffset(20), Term(10_004));
+fn a_lost_recovery_forks_once() {
     let apply =
         |image: &mut ClusterImage, step| image.apply(Command::Fork { step, known_epoch: 3, date_ms: 0 }).unwrap();
+    let mut image = with_topic(ClusterLevel::SAFEGUARDS);
+    let epochs = [(LeaderEpoch(2), KafkaOffset(0)), (LeaderEpoch(10_003), KafkaOffset(15))];
+    let history = image.lost_history(info(&image), &epochs, KafkaOffset(20), Term(10_004)).unwrap();
+    assert_eq!(history, LostHistory { offset: 15, epoch_before: Some(2), term: 10_004 });
 
-    for (log_start, expected) in [(0, 10), (15, 15)] {
-        let mut image = with_topic(ClusterLevel::SAFEGUARDS);
-        let history = lost(&image).unwrap();
-        for _ in 0..2 {
-            apply(&mut image, ForkStep::Lost { id: ID, partition: 0, history });
-            apply(&mut image, ForkStep::AfterLost { id: ID, partition: 0, log_start });
-        }
-
-        let forks = &info(&image).forks;
-        assert_eq!(forks.iter().map(|fork| fork.offset.0).collect::<Vec<_>>(), [expected]);
-        assert_eq!([3, 10_004, 20_005].map(|term| forks.explain(Term(term))), [true, false, true]);
-        assert_eq!(lost(&image), None);
+    for _ in 0..2 {
+        apply(&mut image, ForkStep::Lost { id: ID, partition: 0, history });
+        apply(&mut image, ForkStep::AfterLost { id: ID, partition: 0, history, shared: 10, end: 25 });
     }
+    let forks = &info(&image).forks;
+    assert_eq!(forks.iter().map(|fork| (fork.offset.0, fork.kept_end.0)).collect::<Vec<_>>(), [(10, 25)]);
+    assert_eq!([3, 10_004, 20_005].map(|term| forks.explain(Term(term))), [true, false, true]);
 }
 
 #[test]

@@ -121,8 +121,9 @@ fn command(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Opt
 
     let log = host.store().log(group)?;
     let log = log.borrow();
-    if recovery.lost.is_some() && !recovery.is_closed() {
-        let step = ForkStep::AfterLost { id: topic.id, partition: index.0, log_start: log.log_start_offset().0 };
+    if let Some(history) = recovery.lost.filter(|_| !recovery.is_closed()) {
+        let (shared, end) = (shared_with(&log, history).0, log.next_offset().0);
+        let step = ForkStep::AfterLost { id: topic.id, partition: index.0, history, shared, end };
         let known_epoch = log.hard_state().term.leader_epoch().0;
         return host.replicas().serves(group).then(|| Command::Fork { step, known_epoch, date_ms: host.timestamp().0 });
     }
@@ -141,6 +142,12 @@ fn command(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Opt
         shared: (shared < end).then_some(shared.0),
     };
     Some(Command::Fork { step, known_epoch: known_epoch.0, date_ms: host.timestamp().0 })
+}
+
+/// The offset up to which a log has the records of a lost history. A reader before the log's start would reset.
+fn shared_with(log: &PartitionLog, lost: LostHistory) -> KafkaOffset {
+    let own_end = lost.epoch_before.map_or(KafkaOffset::ZERO, |epoch| log.end_offset_for_epoch(LeaderEpoch(epoch)).1);
+    own_end.min(KafkaOffset(lost.offset)).min(log.next_offset()).max(log.log_start_offset())
 }
 
 /// The end of the records from before the recovery. A log has later ones if it has continued from the remote store, or
