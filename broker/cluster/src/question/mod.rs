@@ -143,8 +143,10 @@ pub struct DoubtfulCommit {
     pub group: u64,
     /// The number of the partition's last fork.
     pub fork: u64,
-    /// The commit's leader epoch. Without one, the limit is the high watermark.
+    pub offset: i64,
     pub epoch: Option<i32>,
+    /// The limit of a commit without an epoch that lies beyond the high watermark.
+    pub recent_fork: Option<i64>,
 }
 
 /// A partition and its intended leader.

@@ -64,7 +64,13 @@ pub async fn lower<'a>(
         let epoch = (*commit.leader_epoch >= 0).then_some(*commit.leader_epoch);
         let Some(doubt) = doubt(&info.forks, *commit.offset, epoch, member_epoch >= 0, now) else { continue };
 
-        let question = DoubtfulCommit { group: info.group.0, fork: info.forks.last_number().0, epoch };
+        let question = DoubtfulCommit {
+            group: info.group.0,
+            fork: info.forks.last_number().0,
+            offset: *commit.offset,
+            epoch,
+            recent_fork: doubt.recent_fork,
+        };
         by_leader.push(core.peers.leader_of(info).node, Asked { commit, doubt, question });
     }
 
@@ -99,9 +105,7 @@ impl Asked<'_> {
             return Ok(());
         }
 
-        // Without an epoch the limit is the log's end, which shows only that the position has missed a fork.
-        let fork = if self.question.epoch.is_none() { self.doubt.recent_fork } else { None };
-        *self.commit.offset = fork.unwrap_or(limit);
+        *self.commit.offset = limit;
         *self.commit.leader_epoch = LeaderEpoch::NONE.0;
         *self.commit.metadata = None;
         Ok(())
@@ -141,6 +145,10 @@ fn limit_in(partition: &Partition, commit: DoubtfulCommit) -> Option<i64> {
 
     Some(match commit.epoch {
         Some(epoch) => partition.commit_limit(LeaderEpoch(epoch)).map_or(i64::MAX, |limit| limit.0),
-        None => partition.high_watermark().0,
+        // The log's end shows only that the position has missed a fork. One before the log's start would be reset.
+        None => match commit.recent_fork.filter(|_| commit.offset > partition.high_watermark().0) {
+            Some(fork) => fork.max(partition.log_start_offset().0),
+            None => partition.high_watermark().0,
+        },
     })
 }
