@@ -8,7 +8,7 @@ use thalweg_messages::link::{
     Cut, LeftBehind, LinkState, MirrorCut, Problem, Stage, Switch, SwitchPlan, SwitchedTopic,
 };
 use thalweg_messages::loss::LossKind;
-use thalweg_model::metadata::{ClusterLevel, Link, is_mirrorable};
+use thalweg_model::metadata::{ClusterLevel, Link, LinkChange, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_service::cut::{Cover, Covers};
 
@@ -149,6 +149,11 @@ pub(super) async fn fail_over(
     }
 
     let ends_link = selection.is_none() && (is_needed || link.state == LinkState::Active);
+    // The state goes first, so that the topics of a rehearsal do not count as failed over before the link.
+    if ends_link {
+        site.submit(vec![LinkChange::SetState { link: link.spec.name.clone(), state: LinkState::FailedOver }.into()])
+            .await?;
+    }
     fencing.prepare(site).await?;
     let mut abandon = Move {
         from: &UNDECIDED,
@@ -163,7 +168,7 @@ pub(super) async fn fail_over(
         abandon.end = Some(KEEP_ALL);
         plan.notes.push("the link's cut cannot be read, so the mirrors keep all that has arrived".to_owned());
     }
-    abandon.submit(site, link, ends_link.then_some(LinkState::FailedOver), selection.as_ref()).await?;
+    abandon.submit(site, link, None, selection.as_ref()).await?;
     Ok(plan)
 }
 

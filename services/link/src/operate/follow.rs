@@ -10,7 +10,7 @@ use thalweg_messages::link::{
     End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, PlannedTopic, Role, Stage, Stop,
 };
 use thalweg_messages::loss::{LossKind, Losses};
-use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, MovedBy, SourceFence, Topic};
+use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, MovedBy, SourceFence, Topic, is_mirrorable};
 use thalweg_model::selection::Selection;
 
 use super::announce::announce;
@@ -42,7 +42,9 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let mut link = Link { id, login: before.login.clone(), state: LinkState::Active, ..probed };
 
     let listing = Listing::read(&source, &link, true).await?;
-    let keeps_promoted = matches!(before.state, LinkState::Active | LinkState::FailedOver) && request.topics.is_none();
+    let has_mirrors = image.mirrors(&request.name).any(|(_, mirror)| mirror.stage != Stage::Promoted);
+    let goes_on = has_mirrors || matches!(before.state, LinkState::Active | LinkState::FailedOver);
+    let keeps_promoted = goes_on && request.topics.is_none();
     let has_other_topics = |rehearsed: &BTreeSet<&str>| before.state == LinkState::Active || !rehearsed.is_empty();
     let rehearsed = (is_same_source && request.topics.is_none()).then(|| rehearsed(&image, &request.name));
     let rehearsed = rehearsed.filter(has_other_topics);
@@ -51,6 +53,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
         link: &link,
         is_same_source,
         own_cluster: site.cluster_id(),
+        names_topics: request.topics.is_some(),
         keeps_promoted,
         rehearsed,
     };
@@ -110,7 +113,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let moved = Moved::find_in(site, &before, names.clone()).await;
     plan.notes.extend(moved.handed_back());
 
-    let findings = find_losses(site, &image, &plan, losses, !kept.is_empty()).await;
+    let findings = find_losses(site, &image, &plan, losses, has_other_writable(&image, &names)).await;
     plan.losses = findings.all();
     if request.is_dry {
         return Ok(plan);
@@ -173,13 +176,23 @@ fn readmission_note(image: &ClusterImage, link: &str, topic: &str) -> String {
     }
 }
 
+/// Whether clients' topics go on taking writes here.
+fn has_other_writable(image: &ClusterImage, returning: &[String]) -> bool {
+    let returning: BTreeSet<&str> = returning.iter().map(String::as_str).collect();
+    let mut others = image.topics.values().filter(|topic| !returning.contains(&*topic.name));
+    others.any(|topic| {
+        let is_of_clients = !topic.internal && is_mirrorable(&topic.name);
+        is_of_clients && topic.active_mirror().is_none() && topic.fence.is_none()
+    })
+}
+
 /// Adds the losses of the plan's rewinds to the `known` ones.
 async fn find_losses(
     site: &impl Site,
     image: &ClusterImage,
     plan: &Plan,
     known: Losses,
-    has_kept_topics: bool,
+    has_writable: bool,
 ) -> Findings {
     let mut findings = Findings { others: known, ..Findings::default() };
     for planned in plan.topics.iter().filter(|planned| !planned.beyond.is_empty()) {
@@ -190,7 +203,7 @@ async fn find_losses(
             let detail = "it takes writes here, and has records that the source lacks; --force sets them aside";
             findings.forcible.push(of_topic(LossKind::RemovedRecords, &planned.name, detail).of_records(offsets));
 
-            if has_kept_topics && planned.name == SCHEMAS_TOPIC {
+            if has_writable && planned.name == SCHEMAS_TOPIC {
                 let detail = "the topics that stay here may have records with its later schemas, which would be gone";
                 findings.others.push(of_topic(LossKind::RemovedRecords, &planned.name, detail));
             }
@@ -231,6 +244,7 @@ struct Search<'a> {
     link: &'a Link,
     is_same_source: bool,
     own_cluster: String,
+    names_topics: bool,
     /// The link goes on with other mirrors, so a promoted topic has moved for good.
     keeps_promoted: bool,
     /// Set if the link has topics besides those of real failovers, which then stay.
@@ -277,7 +291,8 @@ impl<'a> Search<'a> {
     /// Whether the topic has moved here for good, so that the command must name it.
     fn is_kept(&self, topic: &Topic) -> bool {
         let has_moved_first = topic.mirror.as_ref().is_some_and(|mirror| mirror.has_moved_first);
-        self.keeps_promoted && (is_promoted(topic) || has_moved_first)
+        self.keeps_promoted && is_promoted(topic)
+            || !self.names_topics && has_moved_first
             || self.rehearsed.is_some() && topic.is_failed_over() && !topic.is_in_rehearsal()
     }
 
@@ -286,18 +301,18 @@ impl<'a> Search<'a> {
         kept.map(|(topic, _)| format!("`{}` has moved here and stays; --topics would undo that.", topic.name)).collect()
     }
 
-    /// The selected topics of a rehearsal that cannot go back, with the reason.
+    /// The selected topics of a failover that cannot go back, with the reason.
     fn orphans(&self, candidates: &[Candidate<'_>], topics: Option<&str>) -> Result<BTreeMap<String, Error>> {
         const REASON: &str =
-            "its source is deleted, hidden or created again, so its rehearsal cannot end; delete it here";
+            "its source is deleted, hidden or created again, so it cannot go back; save and delete it here";
         let asked = topics.map(Selection::parse).transpose()?;
         let returning: BTreeSet<&str> = candidates.iter().map(|candidate| &*candidate.local.name).collect();
 
         let mut orphans = BTreeMap::new();
         for (topic, mirror) in self.image.mirrors(&self.link.spec.name) {
             let is_selected = self.is_same_source && asked.as_ref().is_none_or(|asked| asked.has(&topic.name));
-            let is_rehearsed = topic.is_in_rehearsal() && mirror.stage == Stage::Promoted;
-            if is_selected && is_rehearsed && !returning.contains(&*topic.name) {
+            let is_due = topic.is_failed_over() && mirror.stage == Stage::Promoted && !self.is_kept(topic);
+            if is_selected && is_due && !returning.contains(&*topic.name) {
                 orphans.insert(topic.name.to_string(), Error::Invalid(REASON.to_owned()));
             }
         }

@@ -56,6 +56,7 @@ impl ClusterImage {
         fence: Option<SourceFence>,
         as_of: MetadataVersion,
     ) -> Applied {
+        let mut ended_rehearsals = Vec::new();
         for id in topics {
             let Some(topic) = self.topic_by_id(*id).filter(|topic| topic.is_failed_over()) else { continue };
             let Some(mirror) = topic.mirror.as_deref() else { continue };
@@ -63,7 +64,18 @@ impl ClusterImage {
             // `link follow` or a repeated failover has overtaken the decision.
             let is_owed_again = matches!(mirror.source_fence, Some(SourceFence::Owed { since }) if since > as_of);
             if mirror.began <= as_of && !is_owed_again {
+                if mirror.source_fence.is_none() && fence.is_some() {
+                    ended_rehearsals.push((*id, mirror.link.clone()));
+                }
                 self.change_mirror(*id, |mirror| mirror.source_fence = fence)?;
+            }
+        }
+
+        // A real failover has taken only some topics of a rehearsal.
+        let Some((_, link)) = ended_rehearsals.first() else { return Ok(()) };
+        if self.mirrors(link).any(|(topic, _)| topic.is_in_rehearsal()) {
+            for (id, _) in ended_rehearsals {
+                self.change_mirror(id, |mirror| mirror.has_moved_first = true)?;
             }
         }
         Ok(())

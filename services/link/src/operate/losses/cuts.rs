@@ -80,7 +80,13 @@ pub(in crate::operate) fn of_age(seen: &Seen<'_>, cut: Option<&MirrorCut>, silen
 /// The mirrors that stay, although commits have tied them to one that fails over.
 pub(in crate::operate) fn of_selection(view: &View, selection: &Selection, cut: &Cut) -> Vec<Loss> {
     let Some(log) = &cut.tie_log else { return Vec::new() };
-    let is_selected = |part: &Part| matches!(part, Part::Topic(name) if selection.has(&view.link.mirror_name(name)));
+    let has_topic = |name: &String| selection.has(&view.link.mirror_name(name));
+    let is_selected = |part: &Part| match part {
+        Part::Topic(name) => has_topic(name),
+        // Its position would stay at this cut, while its results go on arriving.
+        Part::Group(group) => cut.groups.get(group).is_some_and(|inputs| inputs.keys().any(has_topic)),
+        Part::Coordinator(_) => false,
+    };
     let ties = Components::of_log(log).ties_with(&is_selected);
 
     let staying = view.mirrors().filter(|seen| seen.mirror.stage.is_copying() && !selection.has(&seen.status.name));
