@@ -249,7 +249,7 @@ impl Context {
 
         let image = self.cluster.image();
         let forks = forks_of(&image, &key.topic, key.partition);
-        if let Some(end) = forks.and_then(|forks| forks.offset_after_epoch(value.leader_epoch)) {
+        if let Some(end) = forks.and_then(|forks| forks.position_limit(value.leader_epoch)) {
             *value = value.limited_to(end.0);
         }
     }

@@ -7,7 +7,7 @@ use thalweg_cluster::peer::ask_question;
 use thalweg_cluster::question::{DoubtfulCommit, Question, Reply};
 use thalweg_coordinator::group::FENCED_MS;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
-use thalweg_model::metadata::{ClusterImage, ForkCause, ForkNumber, Forks};
+use thalweg_model::metadata::{ClusterImage, Fork, ForkCause, ForkNumber, Forks};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{LeaderEpoch, NodeId, PartitionIndex, StrBytes, TimestampMs};
 use thalweg_raft_types::GroupId;
@@ -93,7 +93,10 @@ fn doubt(forks: &Forks, offset: i64, epoch: Option<i32>, is_member: bool, now: T
         Some(epoch) => epoch < last.epoch.0,
         None => !is_member && recent_fork.is_some(),
     };
-    is_doubtful.then(|| Doubt { recent_fork, needs_answer: recent().any(|fork| fork.cause == ForkCause::Failback) })
+    let is_in_kept_log = |fork: &Fork| fork.offset < fork.kept_end && fork.offset.0 < offset;
+    let needs_answer = recent().any(|fork| fork.cause == ForkCause::Failback)
+        || epoch.is_some_and(|epoch| forks.above(LeaderEpoch(epoch)).any(is_in_kept_log));
+    is_doubtful.then_some(Doubt { recent_fork, needs_answer })
 }
 
 impl Asked<'_> {

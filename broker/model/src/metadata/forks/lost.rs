@@ -70,18 +70,14 @@ impl ClusterImage {
         Some(history)
     }
 
-    /// Changes nothing if a fork after the recovery of the metadata has sent the readers back that far.
     pub(super) fn note_lost(&mut self, id: Uuid, partition: i32, lost: LostHistory) -> Result<(), Rejection> {
         // A mirror has its source's records in every history.
         if self.topic_by_id(id).is_none_or(|topic| topic.active_mirror().is_some()) {
             return Ok(());
         }
 
-        let branch = ForkNumber(self.last_branch_version());
         let note = |info: &mut PartitionInfo| {
-            if info.forks.offset_after(branch).is_none_or(|forked| forked.0 > lost.offset) {
-                info.recovery.lost = Some(info.recovery.lost.map_or(lost, |known| known.merged(lost)));
-            }
+            info.recovery.lost = Some(info.recovery.lost.map_or(lost, |known| known.merged(lost)));
         };
         self.change_partition(id, partition, note).map(drop)
     }
@@ -104,7 +100,8 @@ impl ClusterImage {
         self.change_topic(id, note).map(drop)
     }
 
-    /// Returns the fork, and an epoch above all of the lost history. `None` if that is done, or a further report has come.
+    /// Returns the fork, and an epoch above all of the lost history. `None` if a further report has come, or if an
+    /// earlier fork has sent the readers back that far.
     pub(super) fn leave_lost(
         &mut self,
         id: Uuid,
@@ -113,14 +110,19 @@ impl ClusterImage {
         unshared: Range<KafkaOffset>,
     ) -> Result<Option<(TopicFork, LeaderEpoch)>, Rejection> {
         let info = self.topic_by_id(id).and_then(|topic| topic.partition(index));
-        if info.and_then(|info| info.recovery.lost) != Some(lost) {
+        let Some(info) = info.filter(|info| info.recovery.lost == Some(lost)) else { return Ok(None) };
+
+        // An added partition may have inherited a fork that the coordinators had followed before.
+        let forked = info.forks.offset_after(ForkNumber(self.last_branch_version()));
+        let has_forked = lost.offset > 0 && forked.is_some_and(|forked| forked <= unshared.start);
+        self.change_partition(id, index.0, |info| info.recovery.lost = None)?;
+        if has_forked {
             return Ok(None);
         }
-        self.change_partition(id, index.0, |info| info.recovery.lost = None)?;
 
         let offsets = BTreeMap::from([(index, unshared.end)]);
         let fork = TopicFork { id, cause: ForkCause::Recovery, offsets, shared: Some(unshared.start) };
-        Ok(Some((fork, term_after(Term(lost.term)).leader_epoch())))
+        Ok(Some((fork, term_after(Term(lost.term + self.terms_of_lost_lines())).leader_epoch())))
     }
 }
 

@@ -194,6 +194,14 @@ impl Forks {
         self.own().filter(|fork| fork.epoch > epoch).map(|fork| fork.offset).min()
     }
 
+    /// The highest position that a reader with this epoch can have in the present history. A log that went on may have
+    /// records of the epoch after its fork, which only its leader can tell.
+    pub fn position_limit(&self, epoch: LeaderEpoch) -> Option<KafkaOffset> {
+        let may_be_kept = |fork: &Fork| epoch <= fork.known_epoch && self.explain(Term::from(epoch));
+        let later = self.own().filter(|fork| fork.epoch > epoch);
+        later.map(|fork| if may_be_kept(fork) { fork.kept_end } else { fork.offset }).min()
+    }
+
     /// The forks that began a history with higher epochs than this one, oldest first.
     pub fn above(&self, epoch: LeaderEpoch) -> impl Iterator<Item = &Fork> {
         self.iter().filter(move |fork| fork.epoch > epoch)

@@ -257,6 +257,7 @@ fn a_lost_recovery_forks_once() {
     let forks = &info(&image).forks;
     assert_eq!(forks.iter().map(|fork| (fork.offset.0, fork.kept_end.0)).collect::<Vec<_>>(), [(10, 25)]);
     assert_eq!([3, 10_004, 20_005].map(|term| forks.explain(Term(term))), [true, false, true]);
+    assert_eq!([3, 10_004].map(|epoch| forks.position_limit(LeaderEpoch(epoch)).unwrap().0), [25, 10]);
 }
 
 #[test]
