@@ -16,7 +16,7 @@ const PARTITIONS: i32 = 20;
 
 fn node_with(partitions: i32) -> (Cluster, Client) {
     let cluster = Cluster::start::<1>(Options::default());
-    operate(&cluster.bootstrap(), &format!("topic create t -p {partitions}"));
+    operate(&cluster.bootstrap(), &format!("topic create t -p {partitions} --timeout 120"));
     let client = Client::connect(&cluster.bootstrap());
     (cluster, client)
 }
