@@ -53,13 +53,15 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
         link: &link,
         is_same_source,
         own_cluster: site.cluster_id(),
-        names_topics: request.topics.is_some(),
+        keeps_first_moved: request.topics.is_none() && before.state != LinkState::Turned,
         keeps_promoted,
         rehearsed,
     };
     let candidates = search.candidates(&listing, request.topics.as_deref())?;
     let orphans = search.orphans(&candidates, request.topics.as_deref())?;
     let Returns { mirrors, mut failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
+    failed.extend(orphans);
+
     // Afterwards the link has mirrors again, and a repetition would take such a topic for one that has moved for good.
     let is_switched = |topic: &Topic| topic.active_mirror().is_none() && !topic.is_in_rehearsal();
     if before.state != LinkState::Active
@@ -72,7 +74,6 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
              with --topics"
         )));
     }
-    failed.extend(orphans);
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
     let readmitted = search.deleted_topics(request.topics.as_deref())?;
     let readmissions = readmitted.iter().map(|topic| readmission_note(&image, &request.name, topic));
@@ -244,7 +245,8 @@ struct Search<'a> {
     link: &'a Link,
     is_same_source: bool,
     own_cluster: String,
-    names_topics: bool,
+    /// The same for a topic that a real failover has moved before the others, until a failback.
+    keeps_first_moved: bool,
     /// The link goes on with other mirrors, so a promoted topic has moved for good.
     keeps_promoted: bool,
     /// Set if the link has topics besides those of real failovers, which then stay.
@@ -290,9 +292,10 @@ impl<'a> Search<'a> {
 
     /// Whether the topic has moved here for good, so that the command must name it.
     fn is_kept(&self, topic: &Topic) -> bool {
-        let has_moved_first = topic.mirror.as_ref().is_some_and(|mirror| mirror.has_moved_first);
+        let has_moved_first =
+            topic.mirror.as_ref().is_some_and(|mirror| mirror.has_moved_first) && topic.fence.is_none();
         self.keeps_promoted && is_promoted(topic)
-            || !self.names_topics && has_moved_first
+            || self.keeps_first_moved && has_moved_first
             || self.rehearsed.is_some() && topic.is_failed_over() && !topic.is_in_rehearsal()
     }
 

@@ -64,7 +64,7 @@ impl ClusterImage {
             // `link follow` or a repeated failover has overtaken the decision.
             let is_owed_again = matches!(mirror.source_fence, Some(SourceFence::Owed { since }) if since > as_of);
             if mirror.began <= as_of && !is_owed_again {
-                if mirror.source_fence.is_none() && fence.is_some() {
+                if mirror.stage == Stage::Promoted && mirror.source_fence.is_none() && fence.is_some() {
                     ended_rehearsals.push((*id, mirror.link.clone()));
                 }
                 self.change_mirror(*id, |mirror| mirror.source_fence = fence)?;
