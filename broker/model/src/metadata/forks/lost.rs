@@ -113,8 +113,9 @@ impl ClusterImage {
         let Some(info) = info.filter(|info| info.recovery.lost == Some(lost)) else { return Ok(None) };
 
         // An added partition may have inherited a fork that the coordinators had followed before.
-        let forked = info.forks.offset_after(ForkNumber(self.last_branch_version()));
-        let has_forked = lost.offset > 0 && forked.is_some_and(|forked| forked <= unshared.start);
+        let branch = ForkNumber(self.last_branch_version());
+        let mut own = info.forks.iter().filter(|fork| fork.number > branch && fork.cause == ForkCause::Recovery);
+        let has_forked = own.any(|fork| fork.offset <= unshared.start);
         self.change_partition(id, index.0, |info| info.recovery.lost = None)?;
         if has_forked {
             return Ok(None);

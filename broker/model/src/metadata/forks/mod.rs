@@ -373,7 +373,8 @@ impl ClusterImage {
 
     /// A lost line of the metadata may have recovered a partition too, and has skipped terms that nobody here knows of.
     pub(super) fn terms_of_lost_lines(&self) -> u64 {
-        if self.level < ClusterLevel::SAFEGUARDS || self.generation.is_first() { 0 } else { 10 * TERMS_SKIPPED }
+        let lines = if self.level < ClusterLevel::SAFEGUARDS { 0 } else { u64::from(self.generation.number) };
+        lines * 10 * TERMS_SKIPPED
     }
 
     /// A repeated step changes nothing, and so forks nothing.
