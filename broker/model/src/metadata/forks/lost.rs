@@ -12,7 +12,7 @@ use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex};
 use thalweg_raft_types::Term;
 use uuid::Uuid;
 
-use super::{ELECTIONS_MAX, ForkCause, ForkNumber, Forks, TERMS_SKIPPED, TopicFork, term_after};
+use super::{ELECTIONS_MAX, Fork, ForkCause, ForkNumber, Forks, TERMS_SKIPPED, TopicFork, term_after};
 use crate::metadata::{ClusterImage, ClusterLevel, PartitionInfo, Rejection, Topic};
 
 /// The history that only a lost line of the metadata knew.
@@ -114,8 +114,8 @@ impl ClusterImage {
 
         // An added partition may have inherited a fork that the coordinators had followed before.
         let branch = ForkNumber(self.last_branch_version());
-        let mut own = info.forks.iter().filter(|fork| fork.number > branch && fork.cause == ForkCause::Recovery);
-        let has_forked = own.any(|fork| fork.offset <= unshared.start);
+        let is_own = |fork: &Fork| fork.number > branch && fork.cause == ForkCause::Recovery;
+        let has_forked = info.forks.iter().any(|fork| is_own(fork) && fork.offset <= unshared.start);
         self.change_partition(id, index.0, |info| info.recovery.lost = None)?;
         if has_forked {
             return Ok(None);
