@@ -13,6 +13,8 @@ const REMOVED_METRICS: [&str; 3] = [
     "thalweg_compaction_milliseconds_total",
     "thalweg_compaction_max_dirty_percent",
 ];
+/// These have samples only after a stall, which depends on the host.
+const STALL_METRICS: [&str; 2] = ["thalweg_core_stalls_total", "thalweg_core_longest_stall_seconds"];
 
 /// A line of `script.txt`.
 struct Step {
@@ -104,7 +106,7 @@ fn metric_names(broker: &Broker) -> BTreeSet<String> {
     page.lines()
         .filter(|line| !line.starts_with('#'))
         .filter_map(|line| line.split(['{', ' ']).next())
-        .filter(|name| !REMOVED_METRICS.contains(name))
+        .filter(|name| !REMOVED_METRICS.contains(name) && !STALL_METRICS.contains(name))
         .map(str::to_owned)
         .collect()
 }
