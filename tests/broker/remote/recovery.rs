@@ -353,6 +353,8 @@ fn a_recovery_from_a_stale_node_shows_what_only_a_cut_has() {
     assert!(restorable.len() == 1 && restorable[0].contains("late"), "{preview}");
     eventually(|| kept.try_run("cluster recover --metadata --keep 3 --execute"));
 
+    // The fork of a group's topic can lower its offsets, so that is recovered first.
+    eventually(|| kept.try_run("cluster recover orders:0 --keep 3 --execute"));
     let recover = "cluster recover __consumer_offsets:0 --keep 3";
     kept.says(recover, "billing,orders,0,4");
     kept.refuses(&format!("{recover} --execute"), "`--accept missing-offsets`");
