@@ -433,6 +433,7 @@ fn an_unclean_election_leaves_the_groups_offsets_to_the_operator() {
     eventually(|| kept.try_run("cluster recover --metadata --keep 3 --execute"));
 
     cluster.get(3).await_log("a cut may have later offsets");
+    kept.says("cluster recover __consumer_offsets:0 --keep 3", "billing,orders,0,4");
     kept.refuses("cluster recover __consumer_offsets:0 --keep 3 --execute", "`--accept missing-offsets`");
 }
 
