@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_log_below_the_gate_takes_only_a_raise_and_a_recovery() {
-        let generation = Generation { number: 1, node: 1 };
+        let generation = Generation { date: 0, number: 1, node: 1 };
         let recovery = Command::GoOnAlone { generation, voted: Vec::new(), agreed_group: Some(0) };
         let other = Command::SetNodeFull { node_id: 1, is_full: true };
 

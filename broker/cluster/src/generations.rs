@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use arc_swap::ArcSwap;
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, RaftIndex};
@@ -49,11 +50,11 @@ impl Subject {
 #[derive(Default)]
 pub struct Generations {
     /// The generation of the local metadata.
-    own: AtomicU64,
+    own: ArcSwap<Generation>,
     /// The highest generation that any node has reported.
-    heard: AtomicU64,
+    heard: ArcSwap<Generation>,
     /// The highest generation with which all cores have screened their replicas.
-    screened: AtomicU64,
+    screened: ArcSwap<Generation>,
     /// The number of cores that have done so, by generation.
     screened_cores: Mutex<BTreeMap<Generation, usize>>,
     /// Set while the node's replicas wait at the gate.
@@ -72,8 +73,8 @@ impl Generations {
 
     pub fn adopt(&self, lineage: Lineage) {
         self.joined_at.store(lineage.joined_at, Ordering::Relaxed);
-        self.heard.fetch_max(lineage.generation.max(lineage.outlived_by).pack(), Ordering::Relaxed);
-        self.own.store(lineage.generation.pack(), Ordering::Release);
+        self.hear(lineage.generation.max(lineage.outlived_by));
+        self.own.store(Arc::new(lineage.generation));
     }
 
     /// The lineage without a missed recovery, which concerns no peer.
@@ -83,17 +84,17 @@ impl Generations {
 
     #[inline]
     pub fn own(&self) -> Generation {
-        Generation::unpack(self.own.load(Ordering::Acquire))
+        **self.own.load()
     }
 
     #[inline]
     pub fn heard(&self) -> Generation {
-        Generation::unpack(self.heard.load(Ordering::Relaxed))
+        **self.heard.load()
     }
 
     /// Records a peer's generation. Returns whether it exceeds all known ones.
     pub fn hear(&self, generation: Generation) -> bool {
-        self.heard.fetch_max(generation.pack(), Ordering::Relaxed) < generation.pack()
+        raise(&self.heard, generation)
     }
 
     /// Whether the metadata was recovered without this node.
@@ -114,7 +115,7 @@ impl Generations {
             Subject::Cluster => true,
             Subject::Metadata => sender == self.own() && !self.is_outlived(),
             Subject::Partitions => {
-                let is_screened = sender.pack() == self.screened.load(Ordering::Acquire);
+                let is_screened = sender == **self.screened.load();
                 sender == self.own() && is_screened && !self.withholds_partitions.load(Ordering::Acquire)
             }
         }
@@ -138,7 +139,7 @@ impl Generations {
 
         let is_last = *count == cores;
         if is_last {
-            self.screened.fetch_max(generation.pack(), Ordering::Release);
+            raise(&self.screened, generation);
         }
         is_last
     }
@@ -177,12 +178,17 @@ impl Generations {
     }
 }
 
+/// Returns whether `generation` exceeds the earlier value.
+fn raise(highest: &ArcSwap<Generation>, generation: Generation) -> bool {
+    *highest.rcu(|before| generation.max(**before)) < generation
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn generation(number: u32, node: i32) -> Generation {
-        Generation { number, node }
+        Generation { date: 0, number, node }
     }
 
     #[test]

@@ -126,7 +126,7 @@ impl ClusterIdentity {
 
 fn generation(properties: &BTreeMap<String, String>, key: &str) -> Result<Generation, String> {
     let Some(text) = properties.get(key) else { return Ok(Generation::default()) };
-    Generation::parse(text).ok_or_else(|| format!("{key}={text} is not number@node"))
+    Generation::parse(text).ok_or_else(|| format!("{key}={text} is not number@node or number@node@date"))
 }
 
 impl Founder {
@@ -184,8 +184,8 @@ mod tests {
         identity.joined_at = 77;
         let read = ClusterIdentity::from_properties(&written(&identity), &founder(9)).unwrap();
         assert_eq!(read, Some(identity.clone()));
-        identity.generation = Generation { number: 2, node: 3 };
-        identity.outlived_by = Generation { number: 3, node: 1 };
+        identity.generation = Generation { date: 0, number: 2, node: 3 };
+        identity.outlived_by = Generation { date: 221_500_803, number: 3, node: 1 };
         let read = ClusterIdentity::from_properties(&written(&identity), &founder(9)).unwrap();
         assert_eq!(read, Some(identity));
     }

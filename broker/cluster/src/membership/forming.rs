@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn a_blank_node_joins_where_the_metadata_went_on() {
         let old = Hello { cluster: Some(formed()), ..hello(2) };
-        let recovered = ClusterIdentity { generation: Generation { number: 1, node: 3 }, ..formed() };
+        let recovered = ClusterIdentity { generation: Generation { date: 0, number: 1, node: 3 }, ..formed() };
         let kept = Hello { cluster: Some(recovered.clone()), ..hello(3) };
         let joined = Decision::Join { cluster: recovered, via: address(3) };
         assert_eq!(decide(&hello(1), &answers(&[old, kept])), joined, "also a founder that never took its seat");

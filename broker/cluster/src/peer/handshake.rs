@@ -337,7 +337,7 @@ mod tests {
         assert!(refused(Facts { levels: newer, ..facts(2) }, None).contains("before node 2"));
         assert!(refused(Facts { cores: 0, ..facts(2) }, None).contains("0 cores"));
         for (number, node) in [(0, 7), (1, -1)] {
-            let generation = Generation { number, node };
+            let generation = Generation { date: 0, number, node };
             assert!(refused(Facts { generation, ..facts(2) }, None).contains("not a valid metadata generation"));
         }
     }

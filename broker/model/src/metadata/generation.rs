@@ -4,20 +4,29 @@
 //! out group ids and incarnations.
 
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::NodeId;
+use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft_types::{GroupId, Incarnation};
 
 use super::{Broker, ClusterImage, ClusterLevel, Outcome, PartitionInfo};
 
 /// The default is the generation of a cluster without any forced recovery.
 ///
-/// Generations are ordered by number, then by node id. All nodes therefore adopt the same one, even after two
-/// concurrent recoveries.
+/// Any two generations are ordered, so all nodes adopt the same one. Of two recoveries that know nothing of each other,
+/// the later one prevails.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]
 pub struct Generation {
+    /// In seconds since 2020. Zero below cluster level 7, where some nodes would not pass it on.
+    #[serde(default, skip_serializing_if = "is_undated")]
+    pub date: u32,
+    /// Counts the recoveries that have led to this one.
     pub number: u32,
     /// The node whose metadata was kept.
     pub node: i32,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_undated(date: &u32) -> bool {
+    *date == 0
 }
 
 impl Generation {
@@ -28,24 +37,38 @@ impl Generation {
 
     /// Whether a correct node can report this value.
     pub fn is_possible(&self) -> bool {
-        self.node >= 0 && (self.number > 0 || self.node == 0)
+        self.node >= 0 && self.date <= DATE_MAX && (self.number > 0 || *self == Self::default())
     }
 
-    /// The next generation, which keeps the metadata of `node`.
-    pub fn next(self, node: NodeId) -> Self {
-        Self { number: self.number.saturating_add(1), node: node.0 }
+    /// The next generation, which keeps the metadata of `node`. That metadata has this `level`.
+    pub fn next(self, node: NodeId, level: ClusterLevel, now: TimestampMs) -> Self {
+        let is_dated = level >= ClusterLevel::SAFEGUARDS || self.date > 0;
+        let date = if is_dated { self.next_date(node, now) } else { 0 };
+        Self { date, number: self.number.saturating_add(1), node: node.0 }
     }
 
-    /// `2@4`, as [`Display`](std::fmt::Display) writes it.
+    /// Later than this generation's, whatever the clock says. Nodes that recover at the same moment take different seconds.
+    fn next_date(self, node: NodeId, now: TimestampMs) -> u32 {
+        let second = (now.0 / 1000 - DATES_BEGIN).max(i64::from(self.date) + 1);
+        let date = second + (i64::from(node.0) - second).rem_euclid(DATE_MODULUS);
+        u32::try_from(date).unwrap_or(DATE_MAX).min(DATE_MAX)
+    }
+
+    /// `2@4` or `2@4@221500803`, as [`Display`](std::fmt::Display) writes it.
     pub fn parse(text: &str) -> Option<Self> {
-        let (number, node) = text.split_once('@')?;
-        let parsed = Self { number: number.parse().ok()?, node: node.parse().ok()? };
+        let (number, rest) = text.split_once('@')?;
+        let (node, date) = rest.split_once('@').unwrap_or((rest, "0"));
+        let parsed = Self { date: date.parse().ok()?, number: number.parse().ok()?, node: node.parse().ok()? };
         (parsed.number > 0 && parsed.is_possible()).then_some(parsed)
     }
 
     /// The start of this generation's versions and group ids. The ranges have the order of the generations, so two
     /// recoveries that know nothing of each other share no number.
     fn range_start(self) -> u64 {
+        if self.date > 0 {
+            return u64::from(self.date) << 32;
+        }
+
         let number = u64::from(self.number).min(RANGED_NUMBER_MAX);
         let node = u16::try_from(self.node).unwrap_or(u16::MAX);
         number << 48 | u64::from(node) << 32
@@ -55,21 +78,12 @@ impl Generation {
     fn producer_ids_skipped(self) -> i64 {
         i64::from(self.node % 251) << 24
     }
-
-    /// Encodes the generation as one number with the same ordering.
-    pub fn pack(self) -> u64 {
-        u64::from(self.number) << 32 | u64::from(self.node.cast_unsigned())
-    }
-
-    #[expect(clippy::cast_possible_truncation, reason = "the halves are taken apart")]
-    pub fn unpack(bits: u64) -> Self {
-        Self { number: (bits >> 32) as u32, node: (bits as u32).cast_signed() }
-    }
 }
 
 impl std::fmt::Display for Generation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}@{}", self.number, self.node)
+        write!(f, "{}@{}", self.number, self.node)?;
+        if self.date > 0 { write!(f, "@{}", self.date) } else { Ok(()) }
     }
 }
 
@@ -79,6 +93,15 @@ const UNSEEN_MAX: u32 = u32::MAX;
 
 /// Keeps the ranges of generations below 2^63.
 const RANGED_NUMBER_MAX: u64 = 1 << 14;
+
+/// The start of 2020, in seconds.
+const DATES_BEGIN: i64 = 1_577_836_800;
+
+/// A second in 2087. It keeps the ranges of dated generations below 2^63.
+const DATE_MAX: u32 = (1 << 31) - (1 << 20);
+
+/// A generation's date equals its node's id modulo this prime.
+const DATE_MODULUS: i64 = 61;
 
 /// An incarnation equals its kept node's id modulo this prime. [`UNSEEN_MAX`] has room for a million recoveries.
 const INCARNATION_MODULUS: u64 = 4093;
@@ -209,20 +232,56 @@ mod tests {
     use crate::metadata::Command;
 
     fn generation(number: u32, node: i32) -> Generation {
-        Generation { number, node }
+        Generation { date: 0, number, node }
     }
 
     #[test]
     fn any_two_generations_have_one_that_is_higher() {
-        let sorted = [Generation::default(), generation(1, 0), generation(1, 7), generation(2, 3), generation(3, 1)];
-        assert!(sorted.is_sorted() && sorted.iter().map(|one| one.pack()).is_sorted());
+        let dated = Generation { date: 7, ..generation(1, 1) };
+        let sorted = [Generation::default(), generation(1, 0), generation(1, 7), generation(2, 3), dated];
+        assert!(sorted.is_sorted());
         for one in &sorted[1..] {
-            assert_eq!((Generation::parse(&one.to_string()), Generation::unpack(one.pack())), (Some(*one), *one));
+            assert_eq!(Generation::parse(&one.to_string()), Some(*one));
         }
-        for bad in ["", "1", "0@1", "1@-1", "a@1", "1@1@1"] {
+        for bad in ["", "1", "0@1", "1@-1", "a@1", "1@1@", "1@1@1@1", "1@1@4000000000"] {
             assert_eq!(Generation::parse(bad), None, "{bad}");
         }
-        assert_eq!(generation(1, 7).next(NodeId(2)), generation(2, 2));
+        assert_eq!(generation(1, 7).next(NodeId(2), ClusterLevel::IDENTITIES, at_minute(0)), generation(2, 2));
+    }
+
+    fn at_minute(minute: i64) -> TimestampMs {
+        TimestampMs(1_800_000_000_000 + minute * 60_000)
+    }
+
+    fn recover(from: Generation, node: i32, minute: i64) -> Generation {
+        from.next(NodeId(node), ClusterLevel::SAFEGUARDS, at_minute(minute))
+    }
+
+    #[test]
+    fn the_later_of_two_unrelated_recoveries_prevails_and_shares_no_numbers() {
+        let first = Generation::default();
+        let earlier = recover(recover(first, 9, 0), 9, 2);
+        let later = recover(first, 1, 4);
+        assert!(later > earlier && later > generation(3, 9));
+
+        let [lost, kept] = [earlier, later].map(|generation| {
+            let mut image = image_at(ClusterLevel::SAFEGUARDS);
+            image.go_on_alone(generation, &[], Some(5));
+            image
+        });
+        assert!(kept.may_be_lost_group(GroupId(lost.next_group + 1_000_000)));
+        assert!(kept.is_lost_incarnation(Incarnation(lost.version + 1_000_000)));
+        assert_ne!(recover(first, 1, 0).range_start(), recover(first, 2, 0).range_start());
+    }
+
+    #[test]
+    fn a_recovery_follows_a_known_one_whatever_the_clock_says() {
+        for minute in [-50_000_000, 0, 500_000_000] {
+            let before = recover(Generation::default(), 9, minute);
+            let after = before.next(NodeId(1), ClusterLevel::FIRST, at_minute(-10));
+            assert!(after > before && after.is_possible(), "{before}, {after}");
+            assert!(i64::try_from(after.range_start()).is_ok());
+        }
     }
 
     fn image_at(level: ClusterLevel) -> ClusterImage {

@@ -5,6 +5,8 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use thalweg_messages::admin::{AdminReply, AdminRequest, MetadataReport};
+use thalweg_model::metadata::{ClusterLevel, Generation};
+use thalweg_protocol::NodeId;
 use thalweg_testkit::{Broker, Cluster, Options, Signal, Target, send as signal};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
@@ -270,15 +272,61 @@ fn metadata_that_lack_something_can_be_kept_and_no_records_are_lost() {
     assert!(fs::metadata(aside.join("00000000000000000000.log")).unwrap().len() > 61, "a batch with a record");
 }
 
+fn stored_generation(node: &Broker) -> Generation {
+    let properties = fs::read_to_string(node.data_dir().join("meta.properties")).unwrap();
+    let text = properties.lines().find_map(|line| line.strip_prefix("thalweg.generation="));
+    Generation::parse(text.unwrap()).unwrap()
+}
+
+#[test]
+fn a_node_that_returns_with_an_earlier_recovery_gives_way_to_a_later_one() {
+    let mut cluster = lose_two();
+    cluster.node(1).kill9();
+    let recover = |node: &mut Broker, id, topic| {
+        node.spawn();
+        await_that("it does not wait", node, || node.log().contains("serving only operators' requests"));
+        await_nobody_leads(node);
+        keep(node, id).unwrap();
+        node.await_ready().unwrap();
+        create_topic(node.bootstrap(), topic, 1, 1);
+        send(&producer(node.bootstrap()), topic, 0, topic);
+    };
+    recover(cluster.node(3), 3, "earlier");
+    cluster.node(3).kill9();
+
+    // Within one minute, either may count as the later one.
+    let earlier = stored_generation(cluster.node(3));
+    let is_later = |node| {
+        Generation::default().next(NodeId(node), ClusterLevel::SAFEGUARDS, thalweg_client::wall_clock()) > earlier
+    };
+    let until = Instant::now() + PATIENCE * 2;
+    while !is_later(1) {
+        assert!(Instant::now() < until, "{earlier}");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    recover(cluster.node(1), 1, "later");
+
+    for back in [3, 2] {
+        cluster.node(back).spawn();
+    }
+    await_all_vote(&cluster);
+    let third = cluster.get(3);
+    let entry = third.data_dir().join("quarantine/1/earlier-0");
+    await_that("no records are kept aside", third, || entry.exists());
+    assert_eq!(read(third.bootstrap(), "later", 0), ["later"]);
+    assert_eq!(read(third.bootstrap(), SHARED, 0), ["a", "b", "c"]);
+}
+
 /// A node that heard of a recovery, and was killed before it was taken in, does not go back.
 #[test]
 fn who_knows_that_it_was_outlived_elects_nobody_after_another_start() {
     let mut cluster = lose_two();
     keep_first(&mut cluster);
     cluster.node(1).kill9();
+    let generation = stored_generation(cluster.node(1));
     let file = cluster.node(2).data_dir().join("meta.properties");
     let known = fs::read_to_string(&file).unwrap();
-    fs::write(&file, known + "thalweg.outlived.by=1@1\n").unwrap();
+    fs::write(&file, format!("{known}thalweg.outlived.by={generation}\n")).unwrap();
     for back in [2, 3] {
         cluster.node(back).spawn();
     }

@@ -59,7 +59,15 @@ impl History {
 
     /// Each generation of the controller's log is a history.
     pub(super) fn of_metadata(generation: Generation) -> Self {
-        Self { group: GroupId::CONTROLLER, origin: Origin(0), incarnation: Incarnation(generation.pack()) }
+        let [number, node] = [u16::try_from(generation.number).unwrap(), u16::try_from(generation.node).unwrap()];
+        let packed = u64::from(generation.date) << 32 | u64::from(number) << 16 | u64::from(node);
+        Self { group: GroupId::CONTROLLER, origin: Origin(0), incarnation: Incarnation(packed) }
+    }
+
+    /// The inverse of [`Self::of_metadata`].
+    fn generation(self) -> Generation {
+        let packed = self.incarnation.0;
+        Generation { date: (packed >> 32) as u32, number: ((packed >> 16) as u16).into(), node: (packed as u16).into() }
     }
 }
 
@@ -244,7 +252,7 @@ impl Model {
     /// A committed entry never changes.
     fn commits(&mut self, host: NodeId, history: History, entries: Vec<LogEntry>) -> Verdict {
         if history.group == GroupId::CONTROLLER {
-            self.lines.commit(host, Generation::unpack(history.incarnation.0), &entries);
+            self.lines.commit(host, history.generation(), &entries);
         }
         let facts = self.enter(host, history);
         for entry in entries {

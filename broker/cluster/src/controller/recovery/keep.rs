@@ -115,12 +115,14 @@ pub async fn keep_here(host: &impl MetadataHost) -> Result<(), String> {
         survey::check_needed(&answers, generations.own())?;
         durable?;
         let heard = answers.values().flatten().map(|there| there.generation).max().unwrap_or_default();
-        let generation = heard.max(known).next(me);
+        let level = host.metadata_controller().map(|controller| controller.image().level).unwrap_or_default();
+        let before = heard.max(known);
+        let generation = before.next(me, level, host.timestamp());
         promise(host, generation)?;
         let others = answers.keys().filter(|node| **node != me.0);
         let promises = join_all(others.map(|node| host.ask_promise(NodeId(*node), generation))).await;
         promises.into_iter().collect::<Result<(), String>>()?;
-        begin_generation(host, generation).await?;
+        begin_generation(host, before, generation).await?;
     }
     let led = async {
         while is_recovering(host) && !host.is_stopping() {
@@ -162,14 +164,11 @@ pub fn promise(host: &impl MetadataHost, generation: Generation) -> Result<(), S
 }
 
 /// Excludes a rejoin. A node that discarded its metadata would otherwise make all others discard theirs.
-async fn begin_generation(host: &impl MetadataHost, generation: Generation) -> Result<(), String> {
+async fn begin_generation(host: &impl MetadataHost, before: Generation, generation: Generation) -> Result<(), String> {
     let generations = host.generations();
     let controller = host.metadata_controller().ok_or("this core has no metadata")?;
     let has_metadata = !generations.is_outlived() && controller.applied.get().is_some();
-    if !has_metadata
-        || generations.own().next(host.replicas().node) != generation
-        || controller.is_beginning.replace(true)
-    {
+    if !has_metadata || generations.own() != before || controller.is_beginning.replace(true) {
         return Err(format!("another recovery is in progress on node {}: check the state again", generation.node));
     }
 

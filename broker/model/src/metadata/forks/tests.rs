@@ -234,7 +234,7 @@ fn a_partition_that_is_added_after_a_restore_shares_no_epoch_with_the_original()
 fn a_partition_that_is_added_after_a_recovery_of_the_metadata_awaits_a_fork_at_its_start() {
     let mut image = with_topic(ClusterLevel::SAFEGUARDS);
     image.apply(Command::AddPartitions { id: ID, existing: 2, assignments: vec![vec![1]] }).unwrap();
-    image.go_on_alone(image.generation.next(thalweg_protocol::NodeId(1)), &[], None);
+    image.go_on_alone(image.generation.next(thalweg_protocol::NodeId(1), image.level, TimestampMs(0)), &[], None);
     image.apply(Command::AddPartitions { id: ID, existing: 3, assignments: vec![vec![1]] }).unwrap();
 
     let lost = image.topic("t").unwrap().partitions.iter().map(|info| Some(info.recovery.lost?.offset));

@@ -37,7 +37,7 @@ fn a_lane_whose_handshake_spans_a_rejoin_announces_the_recovered_generation() {
     let (mut stream, call) = next_call(&peer);
     assert!(call.facts.generation.is_first());
 
-    let generation = Generation { number: 1, node: 2 };
+    let generation = Generation { date: 0, number: 1, node: 2 };
     node.on(0, move |core| async move {
         core.generations().adopt(Lineage { generation, ..Lineage::default() });
         core.announce_generation();

@@ -305,7 +305,7 @@ mod tests {
     fn a_topic_that_the_metadata_has_lost_is_not_a_deleted_one() {
         assert_eq!(decided([vec![led(0..2)], vec![]].map(census)), [0, 1]);
 
-        let lineage = Lineage { generation: Generation { number: 1, node: 1 }, incarnation: 0 };
+        let lineage = Lineage { generation: Generation { date: 0, number: 1, node: 1 }, incarnation: 0 };
         assert!(decided([census(vec![led(0..2)]), Census { lineage, ..Census::default() }]).is_empty());
     }
 

@@ -101,7 +101,11 @@ fn register(node_id: i32) -> Command {
 }
 
 fn recover_metadata() -> Command {
-    Command::GoOnAlone { generation: Generation { number: 1, node: 1 }, voted: Vec::new(), agreed_group: Some(0) }
+    Command::GoOnAlone {
+        generation: Generation { date: 0, number: 1, node: 1 },
+        voted: Vec::new(),
+        agreed_group: Some(0),
+    }
 }
 
 fn create() -> Command {
@@ -179,7 +183,7 @@ fn a_log_with_other_founders_is_set_aside_although_the_image_lacks_its_fork() {
 
     let (name, configs) = ("t".to_owned(), BTreeMap::new());
     let create = Command::CreateTopic { name, id: TOPIC, internal: false, assignments: vec![vec![3, 2, 1]], configs };
-    let generation = Generation { number: 2, node: 1 };
+    let generation = Generation { date: 0, number: 2, node: 1 };
     let second_recovery = Command::GoOnAlone { generation, voted: Vec::new(), agreed_group: Some(GROUP.0) };
 
     let (changes, _) = node.after([create, second_recovery]);
