@@ -109,10 +109,11 @@ impl ClusterImage {
                 // A mirror gets the same records from its source again.
                 let is_mirror = self.topic_by_id(id).is_some_and(|topic| topic.copies_its_source());
                 let forks = self.level >= ClusterLevel::SAFEGUARDS && !is_mirror;
-                let term = term.saturating_add(self.terms_of_lost_lines());
+                let lost_terms = self.lost_terms();
                 self.change_partition(id, partition, |info| {
                     if info.assigned == assigned && is_same_directory {
-                        info.recover(node_id, directory_id, Term(term), version);
+                        let known = lost_terms.skip(Term(term).max(info.known_term()));
+                        info.recover(node_id, directory_id, known, version);
                         info.recovery.awaits_store = from_store;
                         info.recovery.awaits_fork = forks;
                     }

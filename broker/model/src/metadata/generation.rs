@@ -47,6 +47,10 @@ impl Generation {
         Self { date, number: self.number.saturating_add(1), node: node.0 }
     }
 
+    pub(super) fn date(self) -> Option<TimestampMs> {
+        (self.date > 0).then(|| TimestampMs((DATES_BEGIN + i64::from(self.date)) * 1000))
+    }
+
     /// Later than this generation's, whatever the clock says. Nodes that recover at the same moment take different seconds.
     fn next_date(self, node: NodeId, now: TimestampMs) -> u32 {
         let second = (now.0 / 1000 - DATES_BEGIN).max(i64::from(self.date) + 1);

@@ -12,8 +12,14 @@ use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex};
 use thalweg_raft_types::Term;
 use uuid::Uuid;
 
-use super::{ELECTIONS_MAX, Fork, ForkCause, ForkNumber, Forks, TERMS_SKIPPED, TopicFork, term_after};
-use crate::metadata::{ClusterImage, ClusterLevel, PartitionInfo, Rejection, Topic};
+use super::{
+    ELECTIONS_MAX, Fork, ForkCause, ForkNumber, Forks, SKIPPING_TERM_MAX, TERMS_SKIPPED, TopicFork, clock_number,
+    term_after,
+};
+use crate::metadata::{ClusterImage, ClusterLevel, Generation, PartitionInfo, Rejection, Topic};
+
+/// Node ids that differ by a multiple of this prime get the same terms.
+const LINES_TOLD_APART: u64 = 61;
 
 /// The history that only a lost line of the metadata knew.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -37,6 +43,25 @@ impl LostHistory {
     }
 }
 
+/// The terms that a line of the metadata keeps away from, because lost lines may have recovered a partition too.
+#[derive(Clone, Copy)]
+pub(in crate::metadata) struct LostTerms(Generation);
+
+impl LostTerms {
+    /// The term above which a recovery continues.
+    pub(in crate::metadata) fn skip(self, known: Term) -> Term {
+        let Self(generation) = self;
+        let term = known.0.saturating_add(u64::from(generation.number) * 10 * TERMS_SKIPPED);
+        let Some(date) = generation.date().filter(|_| term < SKIPPING_TERM_MAX) else { return Term(term) };
+
+        // Lines that know nothing of each other were kept on different nodes. Each node has its own terms in a period.
+        let term = term.max(clock_number(date).unsigned_abs().into());
+        let period = LINES_TOLD_APART * TERMS_SKIPPED;
+        let own = u64::from(generation.node.unsigned_abs()) % LINES_TOLD_APART * TERMS_SKIPPED;
+        Term(term + (own + period - term % period) % period)
+    }
+}
+
 impl Forks {
     /// Whether this term follows one of the forks by elections alone.
     pub fn explain(&self, term: Term) -> bool {
@@ -45,6 +70,10 @@ impl Forks {
 }
 
 impl ClusterImage {
+    pub(in crate::metadata) fn lost_terms(&self) -> LostTerms {
+        LostTerms(if self.level < ClusterLevel::SAFEGUARDS { Generation::default() } else { self.generation })
+    }
+
     /// The history of a log whose incarnation the image lacks. `None` if it has none of its own.
     pub fn lost_history(
         &self,
@@ -90,10 +119,9 @@ impl ClusterImage {
             return Ok(());
         }
 
-        let earlier_lines = u64::from(self.generation.number.saturating_sub(1));
         let note = |topic: &mut Topic| {
             for info in topic.partitions.iter_mut().skip(first) {
-                let term = info.known_term().0 + earlier_lines * TERMS_SKIPPED;
+                let term = info.known_term().0;
                 info.recovery.lost = Some(LostHistory { offset: 0, epoch_before: None, term });
             }
         };
@@ -115,7 +143,9 @@ impl ClusterImage {
         // An added partition may have inherited a fork that the coordinators had followed before.
         let branch = ForkNumber(self.last_branch_version());
         let is_own = |fork: &Fork| fork.number > branch && fork.cause == ForkCause::Recovery;
-        let has_forked = info.forks.iter().any(|fork| is_own(fork) && fork.offset <= unshared.start);
+        let covers = |fork: &Fork| fork.offset <= unshared.start && Term::from(fork.epoch) >= Term(lost.term);
+        let has_forked = info.forks.iter().any(|fork| is_own(fork) && covers(fork));
+        let known = Term(lost.term).max(info.known_term());
         self.change_partition(id, index.0, |info| info.recovery.lost = None)?;
         if has_forked {
             return Ok(None);
@@ -123,7 +153,7 @@ impl ClusterImage {
 
         let offsets = BTreeMap::from([(index, unshared.end)]);
         let fork = TopicFork { id, cause: ForkCause::Recovery, offsets, shared: Some(unshared.start) };
-        Ok(Some((fork, term_after(Term(lost.term + self.terms_of_lost_lines())).leader_epoch())))
+        Ok(Some((fork, term_after(self.lost_terms().skip(known)).leader_epoch())))
     }
 }
 

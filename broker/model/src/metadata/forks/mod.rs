@@ -371,12 +371,6 @@ impl ClusterImage {
         topics.flat_map(|topic| &topic.partitions).map(|info| info.leadership.epoch()).max()
     }
 
-    /// A lost line of the metadata may have recovered a partition too, and has skipped terms that nobody here knows of.
-    pub(super) fn terms_of_lost_lines(&self) -> u64 {
-        let lines = if self.level < ClusterLevel::SAFEGUARDS { 0 } else { u64::from(self.generation.number) };
-        lines * 10 * TERMS_SKIPPED
-    }
-
     /// A repeated step changes nothing, and so forks nothing.
     pub(super) fn fork(
         &mut self,

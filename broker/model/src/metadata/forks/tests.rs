@@ -242,6 +242,21 @@ fn a_partition_that_is_added_after_a_recovery_of_the_metadata_awaits_a_fork_at_i
 }
 
 #[test]
+fn unrelated_recoveries_of_the_metadata_give_a_partition_epochs_that_tell_them_apart() {
+    const WEEK_MS: i64 = 7 * 86_400_000;
+    let term = |node, later_ms: i64, known| {
+        let mut image = cluster(ClusterLevel::SAFEGUARDS);
+        let date = TimestampMs(1_800_000_000_000 + later_ms);
+        image.go_on_alone(image.generation.next(thalweg_protocol::NodeId(node), image.level, date), &[], None);
+        image.lost_terms().skip(Term(known)).0
+    };
+    for (later_ms, known) in [(0, 3), (9_000_000, 3), (WEEK_MS, 3), (0, 900_000_000)] {
+        assert!(term(1, later_ms, known).abs_diff(term(3, 0, known + 2)) >= TERMS_SKIPPED, "{later_ms}, {known}");
+    }
+    assert!(term(1, 2 * WEEK_MS, 3) > term(3, 0, 3));
+}
+
+#[test]
 fn a_lost_recovery_forks_once() {
     let apply =
         |image: &mut ClusterImage, step| image.apply(Command::Fork { step, known_epoch: 3, date_ms: 0 }).unwrap();
