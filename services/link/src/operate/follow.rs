@@ -9,7 +9,7 @@ use thalweg_client::metadata;
 use thalweg_messages::link::{
     End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, PlannedTopic, Role, Stage, Stop,
 };
-use thalweg_messages::loss::{LossKind, Losses};
+use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, MovedBy, SourceFence, Topic, is_mirrorable};
 use thalweg_model::selection::Selection;
 
@@ -114,7 +114,10 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let moved = Moved::find_in(site, &before, names.clone()).await;
     plan.notes.extend(moved.handed_back());
 
-    let findings = find_losses(site, &image, &plan, losses, has_other_writable(&image, &names)).await;
+    let mut findings = find_losses(site, &image, &plan, losses, has_other_writable(&image, &names)).await;
+    if !is_same_source {
+        findings.others.extend(forgotten_fences(&image, &request.name, &names));
+    }
     plan.losses = findings.all();
     if request.is_dry {
         return Ok(plan);
@@ -175,6 +178,14 @@ fn readmission_note(image: &ClusterImage, link: &str, topic: &str) -> String {
     } else {
         format!("`{topic}` was deleted here, and is copied again.")
     }
+}
+
+/// A link with another source no longer fences its earlier one. That matters for the topics that stay here.
+fn forgotten_fences(image: &ClusterImage, link: &str, returning: &[String]) -> Vec<Loss> {
+    const DETAIL: &str = "the old site is not fenced yet, and would take writes beside this one when it returns";
+    let returning: BTreeSet<&str> = returning.iter().map(String::as_str).collect();
+    let staying = image.unfenced_sources(link).filter(|source| !returning.contains(source.name));
+    staying.map(|source| of_topic(LossKind::LiveSource, source.name, DETAIL)).collect()
 }
 
 /// Whether clients' topics go on taking writes here.
@@ -245,7 +256,7 @@ struct Search<'a> {
     link: &'a Link,
     is_same_source: bool,
     own_cluster: String,
-    /// The same for a topic that a real failover has moved before the others, until a failback.
+    /// A topic that a real failover has moved before the others stays, until a failback.
     keeps_first_moved: bool,
     /// The link goes on with other mirrors, so a promoted topic has moved for good.
     keeps_promoted: bool,
