@@ -353,14 +353,15 @@ fn cargo_test_needs_no_further_tool_and_skips_nothing() {
 }
 
 #[test]
-fn the_merge_checks_run_each_test_program_that_cargo_test_leaves_out() {
-    let script = read(".ci/run");
-    let selected: Vec<_> = script.split("--test ").skip(1).filter_map(|rest| rest.split_whitespace().next()).collect();
+fn a_suite_runs_each_test_program_that_cargo_test_leaves_out() {
+    let scripts = read(".ci/run") + &read(".ci/full");
+    let selected: Vec<_> =
+        scripts.split("--test ").skip(1).filter_map(|rest| rest.split([' ', ')', '\n']).next()).collect();
 
     for manifest in ["bench/goals/Cargo.toml", "tests/Cargo.toml", "tests/testkit/service/Cargo.toml"] {
         for target in read(manifest).split("[[test]]").skip(1) {
             let name = target.split('"').nth(1).unwrap();
-            assert!(selected.contains(&name), ".ci/run lacks `--test {name}`");
+            assert!(selected.contains(&name), "no suite has `--test {name}`");
         }
     }
 }

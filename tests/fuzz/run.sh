@@ -2,7 +2,6 @@
 # Runs every fuzz target for so many seconds; fails on the first finding and names the input that shows it.
 #
 #     tests/fuzz/run.sh [--unoptimised] SECONDS [TARGET...]
-#     tests/fuzz/run.sh [--unoptimised] --prepare    only builds the targets
 #
 # --unoptimised builds in a third of the time and tries fewer inputs, which suits a run of seconds. It leaves out
 # the console's targets, `masks` and `forms`.
@@ -34,7 +33,6 @@ target_dir=${CARGO_TARGET_DIR:-target}
 # With --target the flags stay away from build scripts.
 RUSTC_WORKSPACE_WRAPPER=$(realpath ../../.ci/clippy.sh) \
     cargo build --release --quiet --features "$features" --target "$host" --target-dir "$target_dir"
-[ "$seconds" != --prepare ] || exit 0
 
 ulimit -v $((2 * 1024 * 1024))
 fuzz() {

@@ -11,7 +11,7 @@ use super::draw::{Draw, Outcome};
 use super::faults::Fault;
 use super::seen::{Count, Seen};
 
-/// The seeds of `cargo test`, however slow the machine is. `.ci/run` adds those below them.
+/// The seeds of `cargo test`, however slow the machine is.
 const FIXED_SEEDS: Range<u64> = 50..60;
 /// This many runs must contain every rare event.
 const COVERAGE_RUNS_MIN: usize = 50;
