@@ -11,6 +11,7 @@ fn nothing_leaves_the_drive_while_uploads_fail_and_no_orphan_stays() {
     let Some(store) = ObjectStore::start(Server::Minio) else { return };
     let (mut node, site) = one_with(store.configure(options()).settings(&[NO_CUTS, "thalweg.remote.timeout.ms=3000"]));
     site.says("remote check", "the store passes");
+    site.says("remote status", "(folder ");
     site.run(&format!("topic create orders {TIERED} -c retention.ms=-1"));
     for (round, (fault, told)) in [
         (StoreFault::Away, "the store fails"),
