@@ -43,6 +43,22 @@ fn the_old_site_is_fenced_once_when_it_returns() {
 }
 
 #[test]
+fn a_link_gives_up_an_owed_fence_only_with_consent() {
+    let ((mut source, east), (_west, west), (_north, north)) = (one(), one(), one());
+    east.run("topic create other");
+    mirrored(&east, &west);
+    north.mirror(&east);
+    north.await_cut();
+    source.kill9();
+
+    west.run("link failover east --topics other");
+    north.run("link failover east");
+    let follow = format!("link follow east --from {}", north.bootstrap);
+    west.refuses(&follow, "other: the old site is not fenced yet");
+    west.run(&format!("{follow} --accept live-source"));
+}
+
+#[test]
 fn a_failback_after_a_rehearsal_rewinds_production_only_with_consent() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);
