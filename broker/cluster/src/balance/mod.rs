@@ -180,6 +180,7 @@ async fn balance(host: &impl BalanceHost) -> bool {
     }
 
     if was_asked && moves.is_empty() && under_way == 0 && are_known {
+        return_leaders(host).await;
         host.balancer().asked.set(false);
     }
     let is_busy = under_way > 0 || is_leaving || !moves.is_empty() || host.balancer().asked.get();
@@ -241,6 +242,15 @@ async fn carry_out_moves(host: &impl BalanceHost, image: &ClusterImage, moves: V
             elect_preferred(host, &moves).await;
         }
         Err(error) => tracing::info!(%error, "cannot start the planned reassignments"),
+    }
+}
+
+/// The plan spreads the preferred leaders. An operator who asks for balance expects them to lead too.
+async fn return_leaders(host: &impl BalanceHost) {
+    let survey = Survey::take(host);
+    let returning = unblock(move || survey.returning_leaders()).await;
+    for some in returning.chunks(BALANCE_LEADERS_AT_ONCE_MAX) {
+        elect_preferred(host, some).await;
     }
 }
 

@@ -1,5 +1,6 @@
 //! Admin requests to the balancer. Any node accepts them and forwards them to the controller's leader.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use thalweg_messages::admin::{AdminReply, AdminRequest, BalanceReport, NodeShare, NodeState, PlannedMove};
@@ -90,8 +91,16 @@ fn planned(survey: &Survey, aims: Aims, without: Option<i32>) -> Vec<PlannedMove
     let mut situation = survey.situation();
     let leaving = without.and_then(|node| situation.nodes.get_mut(&node));
     leaving.into_iter().for_each(|member| member.state = NodeState::Decommissioning);
-    let moves = plan(situation, aims).into_iter().filter(|one| without.is_none_or(|node| one.from == node));
-    let named = moves.filter_map(|one| {
+    let mut moves = plan(situation, aims);
+    if let Some(node) = without {
+        moves.retain(|one| one.from == node);
+    } else {
+        let moved: BTreeSet<_> = moves.iter().map(|one| one.group).collect();
+        let returning = survey.returning_leaders().into_iter().filter(|one| !moved.contains(&one.group));
+        moves.extend(returning.take(BALANCE_PLANNED_MAX.saturating_sub(moves.len())));
+    }
+
+    let named = moves.into_iter().filter_map(|one| {
         let (topic, index) = survey.image.groups.get(&one.group)?;
         Some(PlannedMove {
             topic: topic.to_string(),

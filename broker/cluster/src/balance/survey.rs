@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use thalweg_messages::admin::NodeState;
+use thalweg_messages::admin::{MoveReason, NodeState};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{Broker, ClusterImage, PartitionInfo};
 use thalweg_protocol::NodeId;
 
 use super::loads::Loads;
-use super::plan::{Host, Placed, Situation};
+use super::plan::{Host, Move, Placed, Situation};
 use super::{BalanceHost, Kind, Moved, cores_of};
 use crate::question::load::Space;
 
@@ -53,6 +53,29 @@ impl Survey {
         let mut situation = Situation { nodes: self.nodes.clone(), partitions };
         self.project_space(&mut situation);
         situation
+    }
+
+    /// The leaderships that failures have left with other nodes than the preferred ones, and that can return.
+    pub(super) fn returning_leaders(&self) -> Vec<Move> {
+        let mut moves = Vec::new();
+        for topic in self.image.topics.values() {
+            let racks = self.config.topic_config(&topic.configs).leader_racks;
+            moves.extend(topic.partitions.iter().filter_map(|info| self.returning_leader(info, &racks)));
+        }
+        moves
+    }
+
+    fn returning_leader(&self, info: &PartitionInfo, leader_racks: &[String]) -> Option<Move> {
+        let leader = info.leadership.leader().node.filter(|node| !self.down.contains(&node.0))?;
+        let replicas = info.target();
+        let can_lead = |node: &NodeId| {
+            let is_in_sync = info.leadership.in_sync(&replicas).contains(&node.0);
+            is_in_sync && !self.down.contains(&node.0) && self.image.may_lead(*node)
+        };
+
+        let preferred = self.image.preferred_leaders(&replicas, leader_racks);
+        let to = preferred.into_iter().take_while(|node| *node != leader).find(can_lead)?;
+        Some(Move { group: info.group, reason: MoveReason::Leader, from: leader.0, to: to.0, replicas })
     }
 
     fn describe_partition(&self, topic: usize, info: &PartitionInfo, leader_racks: &[String]) -> Placed {
