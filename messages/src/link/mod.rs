@@ -24,7 +24,7 @@ pub use self::offer::{
 pub use self::problem::Problem;
 pub use self::set_aside::SET_ASIDE_SUFFIX;
 pub use self::status::{
-    CutHold, Drill, LinkState, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress,
+    CutHold, Drill, Lag, LinkState, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress,
     Stage, Stop,
 };
 pub use self::switch::{

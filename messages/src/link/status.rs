@@ -150,6 +150,26 @@ impl PartitionStatus {
     pub fn lag(&self) -> Option<i64> {
         Some((self.source_end? - self.end?.offset).max(0))
     }
+
+    /// A copy that has all known records, and yet lags in time, has not heard from its source.
+    fn is_lag_current(&self) -> bool {
+        self.problem.is_none() && self.lag().is_some_and(|offsets| offsets > 0 || self.lag_ms == 0)
+    }
+}
+
+/// A source answers at least every two seconds.
+const SILENCE_MAX_MS: u64 = 6000;
+
+/// The lag of several partitions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Lag {
+    pub offsets: i64,
+    pub bytes: u64,
+    pub ms: u64,
+    /// Otherwise the offsets and the bytes are lower bounds.
+    pub is_current: bool,
+    /// Otherwise the time is a lower bound too.
+    pub has_all_leaders: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -203,6 +223,40 @@ pub struct LinkStatus {
 impl LinkStatus {
     pub fn partitions(&self) -> impl Iterator<Item = (&MirrorStatus, &PartitionStatus)> {
         self.mirrors.iter().flat_map(|mirror| mirror.partitions.iter().map(move |partition| (mirror, partition)))
+    }
+
+    /// `None` without partitions.
+    pub fn lag_of<'a>(&self, partitions: impl IntoIterator<Item = &'a PartitionStatus>) -> Option<Lag> {
+        let mut partitions = partitions.into_iter().peekable();
+        partitions.peek()?;
+
+        let mut lag = Lag { offsets: 0, bytes: 0, ms: 0, is_current: !self.is_source_silent(), has_all_leaders: true };
+        for partition in partitions {
+            lag.offsets += partition.lag().unwrap_or(0);
+            lag.bytes += partition.lag_bytes;
+            lag.ms = lag.ms.max(partition.lag_ms);
+            lag.is_current &= partition.is_lag_current();
+            lag.has_all_leaders &= partition.end.is_some();
+        }
+        Some(lag)
+    }
+
+    fn is_source_silent(&self) -> bool {
+        self.state == LinkState::Active && self.silent_ms.is_none_or(|ms| ms > SILENCE_MAX_MS)
+    }
+
+    /// The reasons why the link may not be copying, although it reports no problem.
+    pub fn doubts(&self) -> Vec<String> {
+        let mut doubts = Vec::new();
+        let is_unled = |(mirror, it): &(&MirrorStatus, &PartitionStatus)| mirror.stage.is_copying() && it.end.is_none();
+        let unled = self.partitions().filter(is_unled).count();
+        if unled > 0 {
+            doubts.push(format!("no leader reports on {unled} of the mirrors' partitions, so their lag is unknown"));
+        }
+        if self.is_source_silent() {
+            doubts.push("the source does not answer, so the lag may be larger than it seems".to_owned());
+        }
+        doubts
     }
 
     /// The problems of the link, of its promoted topics and of its partitions.

@@ -19,6 +19,9 @@ pub(crate) const LARGE_FETCHES_MAX: usize = 8;
 pub(crate) const ECHO_ROUND_TRIP_MIN: Duration = Duration::from_millis(10);
 pub(crate) const ECHO_BYTES_MAX: usize = 256 << 10;
 
+/// A lane that waits for its bandwidth asks for the source's ends this often.
+pub(crate) const PAUSED_LAG_INTERVAL: Duration = Duration::from_secs(1);
+
 pub(crate) const RETRY_MIN: Duration = Duration::from_millis(20);
 pub(crate) const RETRY_MAX: Duration = Duration::from_secs(2);
 /// Leaders are not in the metadata's log, so they are polled.

@@ -79,12 +79,11 @@ impl Skipping {
 pub(super) struct Stream {
     replica: Rc<Replica>,
     topic: FetchedTopic,
-    epoch: Option<i32>,
+    route: Route,
     cursor: RefCell<Cursor>,
     queue: RefCell<Vec<Bytes>>,
     gain: RefCell<Gain>,
     source_start: Cell<i64>,
-    skipping: Skipping,
     /// The source's `delete.retention.ms`. `None` unless the topic is compacted.
     tombstone_retention: Option<Duration>,
     /// An earlier leader may have copied records from which compaction had removed some.
@@ -124,7 +123,15 @@ impl Stream {
 
     pub(super) fn wanted(&self) -> Wanted<'_> {
         let offset = self.cursor.borrow().position();
-        Wanted { topic: &self.topic, partition: self.replica.index, offset, leader_epoch: self.epoch }
+        Wanted { topic: &self.topic, partition: self.replica.index, offset, leader_epoch: self.route.epoch }
+    }
+
+    pub(super) fn source<S: Site>(&self, copier: &Copier<S>) -> Result<thalweg_client::metadata::Topic> {
+        self.replica.source_of(copier, &self.route)
+    }
+
+    pub(super) fn note_source_end(&self, end: i64, now: Instant) {
+        self.replica.lag.borrow_mut().note_source(Some(end), now);
     }
 
     pub(super) async fn await_drained(&self) {
@@ -193,7 +200,7 @@ impl Stream {
         let mut status = self.replica.status.borrow_mut();
         status.problem = None;
         if cursor.is_confirmed() {
-            status.confirmed_epoch = self.epoch;
+            status.confirmed_epoch = self.route.epoch;
         }
         // A removed record's successor may lie anywhere before the source's end.
         let lacks_records =
@@ -209,7 +216,7 @@ impl Stream {
     fn may_lack_tombstones(&self, batches: &[Bytes], offsets: Range<i64>, now: Instant) -> bool {
         let Some(retention) = self.tombstone_retention else { return false };
         let Some(backlog) = self.replica.backlog.get() else { return false };
-        offsets.start >= self.skipping.accepted_end
+        offsets.start >= self.route.skipping.accepted_end
             && backlog.has_outlasted(retention, now)
             && gaps::lack_records(batches, offsets)
     }
@@ -248,12 +255,11 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     let open = Open(Rc::new(Stream {
         replica: Rc::clone(replica),
         topic: FetchedTopic { name: topic_name(link.source_name(&replica.topic)), id: route.topic_id },
-        epoch: route.epoch,
+        route: route.clone(),
         cursor: RefCell::new(Cursor::new(position.end.offset, position.last)),
         queue: RefCell::default(),
         gain: RefCell::default(),
         source_start: Cell::default(),
-        skipping: route.skipping,
         tombstone_retention,
         has_unknown_past: Cell::new(is_compacted && position.end.offset > 0 && is_first),
         state: RefCell::new(State::Fetching),

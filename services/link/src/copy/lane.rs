@@ -10,13 +10,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join;
+use thalweg_client::metadata;
+use thalweg_client::offsets::Moment;
 use thalweg_raft_types::{GroupId, Limit};
-use thalweg_service::tasks::Task;
+use thalweg_service::tasks::{Task, unless};
 use tokio::sync::Notify;
 
 use super::Copier;
 use super::follow::Stream;
-use crate::limits::{ECHO_BYTES_MAX, ECHO_ROUND_TRIP_MIN, FETCH_BYTES, FETCH_WAIT, LARGE_FETCH_BYTES};
+use crate::limits::{
+    ECHO_BYTES_MAX, ECHO_ROUND_TRIP_MIN, FETCH_BYTES, FETCH_WAIT, LARGE_FETCH_BYTES, PAUSED_LAG_INTERVAL,
+};
 use crate::share::{Meter, lane_of};
 use crate::{Lane, Site, SourceCluster as _};
 
@@ -107,7 +111,40 @@ impl<S: Site> Copier<S> {
             active = if keeps_up { with_records } else { Vec::new() };
             let wait = self.budget.spend(bytes, site.now());
             if !wait.is_zero() {
-                site.sleep(wait).await;
+                self.pause(&streams, wait).await;
+            }
+        }
+    }
+
+    /// A low bandwidth can pause a lane for minutes. Its lag must still follow the source.
+    async fn pause(&self, streams: &[Rc<Stream>], wait: Duration) {
+        let site = &self.run.site;
+        let watch = async {
+            loop {
+                site.sleep(PAUSED_LAG_INTERVAL).await;
+                self.look_at_ends(streams).await;
+            }
+        };
+        unless(site.sleep(wait), watch).await;
+    }
+
+    async fn look_at_ends(&self, streams: &[Rc<Stream>]) {
+        let mut by_topic = BTreeMap::<String, (metadata::Topic, Vec<&Stream>)>::new();
+        for stream in streams.iter().filter(|stream| stream.is_fetching()) {
+            let Ok(mut source) = stream.source(self) else { continue };
+            let partitions = std::mem::take(&mut source.partitions);
+            let (topic, of_topic) = by_topic.entry(source.name.clone()).or_insert((source, Vec::new()));
+            topic.partitions.extend(partitions);
+            of_topic.push(stream);
+        }
+        let (topics, streams): (Vec<_>, Vec<_>) = by_topic.into_values().unzip();
+
+        let Ok(ends) = self.run.source.bounds(&topics, Moment::Latest { read_committed: false }).await else { return };
+        let now = self.run.site.now();
+        for (stream, end) in streams.concat().into_iter().zip(ends.concat()) {
+            if let Some(end) = end {
+                self.run.note_heard();
+                stream.note_source_end(end, now);
             }
         }
     }

@@ -65,13 +65,23 @@ pub(super) fn heading(link: &LinkStatus) -> String {
     format!("link `{}`: {}; source {}, {heard}{cut}\n", link.spec.name, link.state_name(), printable(&link.spec.from))
 }
 
-fn lag(mirror: &MirrorStatus, partitions: &[PartitionStatus]) -> [String; 3] {
-    if !mirror.stage.is_copying() || partitions.iter().any(|it| it.stop.is_some()) {
-        return ["-"; 3].map(str::to_owned);
+fn lag(link: &LinkStatus, mirror: &MirrorStatus, partitions: &[PartitionStatus]) -> [String; 3] {
+    let is_copied = mirror.stage.is_copying() && partitions.iter().all(|it| it.stop.is_none());
+    let Some(lag) = link.lag_of(partitions).filter(|_| is_copied) else { return ["-"; 3].map(str::to_owned) };
+    [
+        figure(lag.offsets.to_string(), lag.offsets == 0, lag.is_current),
+        figure(bytes(lag.bytes), lag.bytes == 0, lag.is_current),
+        figure(time(lag.ms), lag.ms == 0, lag.has_all_leaders),
+    ]
+}
+
+/// A lower bound of zero says nothing.
+fn figure(text: String, is_zero: bool, is_exact: bool) -> String {
+    match (is_exact, is_zero) {
+        (true, _) => text,
+        (false, false) => format!(">={text}"),
+        (false, true) => "unknown".to_owned(),
     }
-    let offsets: Option<i64> = partitions.iter().map(PartitionStatus::lag).sum();
-    let ms = partitions.iter().map(|it| it.lag_ms).max().unwrap_or(0);
-    [or_dash(offsets), bytes(partitions.iter().map(|it| it.lag_bytes).sum()), time(ms)]
 }
 
 fn state(mirror: &MirrorStatus, partitions: &[PartitionStatus]) -> String {
@@ -90,7 +100,7 @@ fn by_topic(link: &LinkStatus) -> Table {
     for mirror in &link.mirrors {
         let cells = [mirror.name.clone(), state(mirror, &mirror.partitions), mirror.partitions.len().to_string()];
         let cut = cut_age(mirror.cut.as_ref().filter(|_| mirror.stage != Stage::Promoted));
-        table.row(cells.into_iter().chain(lag(mirror, &mirror.partitions)).chain([cut]));
+        table.row(cells.into_iter().chain(lag(link, mirror, &mirror.partitions)).chain([cut]));
     }
     table
 }
@@ -100,7 +110,7 @@ fn by_partition(link: &LinkStatus) -> Table {
     for (mirror, it) in link.partitions() {
         let (one, end) = (std::slice::from_ref(it), or_dash(it.end.map(|end| end.offset)));
         let cells = [mirror.name.clone(), it.partition.to_string(), state(mirror, one), end, or_dash(it.source_end)];
-        table.row(cells.into_iter().chain(lag(mirror, one)));
+        table.row(cells.into_iter().chain(lag(link, mirror, one)));
     }
     table
 }
@@ -118,7 +128,8 @@ fn moved_groups(link: &LinkStatus) -> Vec<String> {
 }
 
 fn problems(link: &LinkStatus) -> Vec<String> {
-    let mut all = link.all_problems();
+    let mut all = link.doubts();
+    all.extend(link.all_problems());
     if all.len() > PROBLEMS_MAX {
         let more = format!("and {} more; --json lists all", all.len() - PROBLEMS_MAX);
         all.splice(PROBLEMS_MAX.., [more]);
