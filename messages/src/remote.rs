@@ -189,6 +189,9 @@ pub struct StoreStatus {
     pub nodes: Vec<NodeStatus>,
     /// The topics with `thalweg.retention.paused`.
     pub paused: Vec<String>,
+    /// Some partitions have no leader that has answered, so the nodes' sizes are lower bounds.
+    #[serde(default)]
+    pub is_partial: bool,
 }
 
 /// Of the partitions that a node leads.

@@ -30,6 +30,9 @@ use crate::settings::RemoteSettings;
 use crate::upload::{Auditor, Uploader, Wish};
 use crate::{Error, Result, Site};
 
+/// The subject of the problem of a node whose status is missing.
+const NO_ANSWER: &str = "no answer";
+
 pub struct Node<S: Site> {
     shared: Rc<Shared<S>>,
     reader: Rc<Reader<S>>,
@@ -150,7 +153,7 @@ impl<S: Site> Shared<S> {
     pub(crate) async fn statuses(&self, topic: Option<&str>) -> Vec<NodeStatus> {
         let ask = async |node| match self.status_of(node, topic).await {
             Ok(status) => status,
-            Err(error) => NodeStatus { node, problems: vec![format!("no answer: {error}")], ..NodeStatus::default() },
+            Err(error) => NodeStatus { node, problems: vec![format!("{NO_ANSWER}: {error}")], ..NodeStatus::default() },
         };
         join_all(self.site.members().await.up.into_iter().map(ask)).await
     }
@@ -381,7 +384,12 @@ impl<S: Site> Node<S> {
     async fn cluster_status(&self, topic: Option<&str>) -> StoreStatus {
         let (site, nodes) = (&self.shared.site, self.shared.statuses(topic).await);
         let (image, settings) = (site.image(), site.settings());
+        let has_answered = |node: &NodeStatus| !node.problems.iter().any(|problem| problem.starts_with(NO_ANSWER));
+        let answering: Vec<i32> = nodes.iter().filter(|node| has_answered(node)).map(|node| node.node).collect();
+        let topics = image.topics.values().filter(|it| topic.is_none_or(|wanted| *it.name == *wanted));
+        let mut leaders = topics.flat_map(|topic| &topic.partitions).map(|info| info.leadership.leader().node);
         StoreStatus {
+            is_partial: leaders.any(|leader| leader.is_none_or(|leader| !answering.contains(&leader.0))),
             url: settings.service::<RemoteSettings>().url.as_ref().map(ToString::to_string).unwrap_or_default(),
             is_enabled: settings.remote.is_enabled,
             folder: image.remote.owner.map(folder_name),

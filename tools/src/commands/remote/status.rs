@@ -36,6 +36,9 @@ fn text_of(status: &StoreStatus) -> String {
         let all = it.problems.iter().chain((it.restoring > 0).then_some(&restoring));
         problems.extend(all.map(|problem| format!("node {}: {problem}", it.node)));
     }
+    if status.is_partial {
+        problems.push("some partitions have no leader that answers, so the sizes are lower bounds".to_owned());
+    }
     if !status.paused.is_empty() {
         let topics = count(status.paused.len() as u64, "topic");
         problems.push(format!("retention is paused for {topics}; `thalweg remote resume-retention` resumes it"));
