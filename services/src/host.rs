@@ -48,6 +48,9 @@ pub trait Host: Send + Sync {
     /// Whether the node has begun to serve. Before that, the image is incomplete.
     fn is_ready(&self) -> bool;
 
+    /// Whether this node knows a leader of the controller. Without one, the image may be out of date.
+    fn has_controller(&self) -> bool;
+
     /// The current certificates of a listener with TLS.
     fn tls(&self, listener: usize) -> Option<Arc<ServerConfig>>;
 

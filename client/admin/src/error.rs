@@ -49,6 +49,10 @@ pub enum Error {
 
     #[error("partition {partition} ends at {end}")]
     BeyondEnd { partition: i32, end: i64 },
+    #[error("topic `{topic}` cannot be trimmed: it is a mirror, or its cleanup.policy lacks `delete`")]
+    Untrimmable { topic: String },
+    #[error("topic `{topic}` was deleted and created again meanwhile")]
+    TopicReplaced { topic: String },
     #[error("the cluster has an ACL of an unknown kind")]
     UnknownRule,
     #[error("the controller has no leader")]

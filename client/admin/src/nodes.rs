@@ -10,7 +10,9 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use thalweg_protocol::messages::describe_quorum_request::{PartitionData as AskedPartition, TopicData};
 use thalweg_protocol::messages::describe_quorum_response::PartitionData;
-use thalweg_protocol::messages::{DescribeClusterRequest, DescribeQuorumRequest, TopicName};
+use thalweg_protocol::messages::{
+    BrokerId, DescribeClusterRequest, DescribeQuorumRequest, TopicName, UnregisterBrokerRequest,
+};
 use thalweg_protocol::{Request as _, StrBytes};
 
 use crate::{Error, Result};
@@ -60,6 +62,13 @@ pub async fn check_quarantine_empty(brokers: &mut impl Brokers, node: i32) -> Re
         }
     }
     Ok(())
+}
+
+/// Removes a stopped node without replicas for good.
+pub async fn forget(brokers: &mut impl Brokers, node: i32) -> Result<()> {
+    let answer = brokers.call(To::Any, &UnregisterBrokerRequest::default().with_broker_id(BrokerId(node))).await?;
+    let context = format!("cannot remove node {node} from the cluster");
+    Ok(check_with_message(&context, answer.error_code, answer.error_message.as_deref())?)
 }
 
 /// For brokers before Kafka 2.8.

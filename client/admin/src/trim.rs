@@ -1,16 +1,21 @@
 //! Plans the deletion of a topic's oldest records, and carries it out.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use thalweg_client::consumer::Until;
 use thalweg_client::metadata::Topic;
 use thalweg_client::{Brokers, To, check, topic_name};
+use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::DeleteRecordsRequest;
 use thalweg_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 
 use crate::extents::{Extent, Extents};
 use crate::{Error, Result};
+
+const ELECTION_WAIT: Duration = Duration::from_millis(250);
+const TRIAL_TIMEOUT_MS: i32 = 3000;
 
 /// A partition's start offset.
 #[derive(Clone, Copy, Serialize)]
@@ -18,18 +23,21 @@ pub struct Cut {
     pub partition: i32,
     pub before: i64,
     pub after: i64,
-    #[serde(skip)]
-    leader: i32,
 }
 
-/// Changes nothing.
+/// Changes nothing. Fails if the broker would refuse the deletion.
 pub async fn plan(brokers: &mut impl Brokers, topic: &Topic, before: Until) -> Result<Vec<Cut>> {
     // The ends come first: a record that arrives before the lookup by time then cannot be deleted.
     let mut extents = Extents::look_up(brokers, &[topic]).await;
     if let Some(unix_ms) = before.unix_ms {
         extents.look_up_times(brokers, &[(topic, unix_ms)]).await;
     }
-    cuts(topic, &extents, before)
+    let cuts = cuts(topic, &extents, before)?;
+
+    // DeleteRecords has no dry run, but no record lies before offset 0.
+    let trial = cuts.first().map(|cut| Cut { after: 0, ..*cut });
+    send(brokers, topic, trial.as_slice(), TRIAL_TIMEOUT_MS).await?;
+    Ok(cuts)
 }
 
 /// `extents` must have the time of `before`.
@@ -42,24 +50,54 @@ pub(crate) fn cuts(topic: &Topic, extents: &Extents, before: Until) -> Result<Ve
             Some(offset) if offset > end => Err(Error::BeyondEnd { partition, end }),
             offset => {
                 let after = offset.or(by_time).unwrap_or(end).max(start);
-                Ok(Cut { partition, before: start, after, leader: it.leader.unwrap_or(-1) })
+                Ok(Cut { partition, before: start, after })
             }
         }
     });
     cuts.collect()
 }
 
-pub async fn delete(brokers: &mut impl Brokers, topic: &str, cuts: &[Cut], timeout_ms: i32) -> Result<()> {
-    let mut by_leader: BTreeMap<i32, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-    for cut in cuts.iter().filter(|cut| cut.after > cut.before) {
-        let partition = DeleteRecordsPartition::default().with_partition_index(cut.partition).with_offset(cut.after);
-        by_leader.entry(cut.leader).or_default().push(partition);
+/// Follows the partitions to their next leaders, for up to `timeout_ms`. A repetition deletes nothing more.
+pub async fn delete(brokers: &mut impl Brokers, topic: &Topic, cuts: &[Cut], timeout_ms: i32) -> Result<()> {
+    let cuts: Vec<Cut> = cuts.iter().copied().filter(|cut| cut.after > cut.before).collect();
+    let deadline = Instant::now() + Duration::from_millis(timeout_ms.unsigned_abs().into());
+    let mut current = topic.clone();
+    loop {
+        match send(brokers, &current, &cuts, timeout_ms).await {
+            Err(Error::Client(error)) if may_pass(&error) && Instant::now() < deadline => {}
+            outcome => return outcome,
+        }
+        brokers.sleep(ELECTION_WAIT).await;
+
+        current = brokers.topic(&topic.name).await?;
+        if current.id != topic.id {
+            return Err(Error::TopicReplaced { topic: current.name });
+        }
     }
+}
+
+/// An error without a code is one of the connection.
+fn may_pass(error: &thalweg_client::Error) -> bool {
+    error.code().is_none_or(|code| code.is_retriable())
+}
+
+async fn send(brokers: &mut impl Brokers, topic: &Topic, cuts: &[Cut], timeout_ms: i32) -> Result<()> {
+    let name = &topic.name;
+    let leaders: BTreeMap<i32, i32> = topic.partitions.iter().map(|it| (it.index, it.leader.unwrap_or(-1))).collect();
+    let mut by_leader: BTreeMap<i32, Vec<DeleteRecordsPartition>> = BTreeMap::new();
+    for cut in cuts {
+        let partition = DeleteRecordsPartition::default().with_partition_index(cut.partition).with_offset(cut.after);
+        by_leader.entry(leaders.get(&cut.partition).copied().unwrap_or(-1)).or_default().push(partition);
+    }
+
     for (leader, partitions) in by_leader {
-        let topics = vec![DeleteRecordsTopic::default().with_name(topic_name(topic)).with_partitions(partitions)];
+        let topics = vec![DeleteRecordsTopic::default().with_name(topic_name(name)).with_partitions(partitions)];
         let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(timeout_ms);
         for result in brokers.call(To::Node(leader), &request).await?.topics.iter().flat_map(|it| &it.partitions) {
-            check(&format!("cannot trim {topic}-{}", result.partition_index), result.error_code)?;
+            if result.error_code == ErrorCode::PolicyViolation.code() {
+                return Err(Error::Untrimmable { topic: name.clone() });
+            }
+            check(&format!("cannot trim {name}-{}", result.partition_index), result.error_code)?;
         }
     }
     Ok(())

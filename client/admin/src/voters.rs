@@ -15,6 +15,10 @@ pub fn voter(quorum: &PartitionData, node: i32) -> Option<&ReplicaState> {
     quorum.current_voters.iter().find(|voter| voter.replica_id.0 == node)
 }
 
+pub fn ids(quorum: &PartitionData) -> Vec<i32> {
+    quorum.current_voters.iter().map(|voter| voter.replica_id.0).collect()
+}
+
 pub async fn add(brokers: &mut impl Brokers, node: &ReplicaState) -> Result<()> {
     let request = AddRaftVoterRequest::default()
         .with_cluster_id(None)

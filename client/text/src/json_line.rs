@@ -14,6 +14,8 @@ pub struct Record<'a> {
     pub key: Side<'a>,
     pub value: Side<'a>,
     pub headers: Vec<Header<'a>>,
+    /// Tells a copy whether the partition means the same in its target.
+    pub topic_partitions: Option<usize>,
 }
 
 /// A key or value.
@@ -64,6 +66,9 @@ impl Serialize for Record<'_> {
         self.key.put("key", &mut map)?;
         self.value.put("value", &mut map)?;
         map.serialize_entry("headers", &self.headers)?;
+        if let Some(count) = self.topic_partitions {
+            map.serialize_entry("topic_partitions", &count)?;
+        }
         map.end()
     }
 }

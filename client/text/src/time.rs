@@ -22,15 +22,23 @@ pub fn format_ms(ms: i64) -> String {
     format!("{:04}-{}", i64::from(time.year()) + 400 * cycles, time.strftime("%m-%dT%T%.3fZ"))
 }
 
-/// Reads `2026-11-20`, `2026-11-20T07:00[:00[.000]][Z|+02:00]`, `1700000000000` or `-90s|-10m|-2h|-7d` before `now_ms`.
+/// Reads `2026-11-20`, `2026-11-20T07:00[:00[.000]][Z|+02:00]`, Unix seconds or milliseconds, `now`, or a
+/// [duration](parse_duration) before `now_ms`, with or without a `-`.
 pub fn parse(text: &str, now_ms: i64) -> Option<i64> {
-    if let Some(ago) = text.strip_prefix('-') {
-        return now_ms.checked_sub(duration_ms(ago)?);
+    if text == "now" {
+        return Some(now_ms);
     }
-    if text.len() > 4 && text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return text.parse().ok();
+    if let Some(ago_ms) = parse_duration(text.strip_prefix('-').unwrap_or(text)) {
+        return now_ms.checked_sub(ago_ms);
     }
-    let text = text.replacen(' ', "T", 1).replace(['Z', 'z'], "+00:00");
+    match (number(text), text.len()) {
+        // As milliseconds these would lie in 1970, and as seconds they lie between 1973 and 2286.
+        (Some(seconds), 9 | 10) => return Some(seconds * 1000),
+        (Some(ms), 5..) => return Some(ms),
+        _ => {}
+    }
+
+    let text = text.trim_end_matches(" UTC").replacen(' ', "T", 1).replace(['Z', 'z'], "+00:00");
     let clocks = ["", "T%H:%M", "T%H:%M:%S%.f", "T%H:%M%:z", "T%H:%M:%S%.f%:z"];
     let parsed = clocks.iter().find_map(|clock| strtime::parse(format!("%Y-%m-%d{clock}"), &text).ok())?;
     let local = parsed.to_datetime().ok().filter(|time| time.date() >= EPOCH)?.duration_since(EPOCH.at(0, 0, 0, 0));
@@ -90,6 +98,10 @@ mod tests {
             ("2023-11-14T22:13", 1_700_000_000_000 - 20_000),
             ("2023-11-14 22:13:20", 1_700_000_000_000),
             ("2023-11-15T00:13:20.5+02:00", 1_700_000_000_500),
+            ("2023-11-14 22:13:20.123 UTC", 1_700_000_000_123),
+            ("1700000000", 1_700_000_000_000),
+            ("now", 1_000_000_000),
+            ("1h", 1_000_000_000 - 3_600_000),
             ("-10m", 1_000_000_000 - 600_000),
         ] {
             assert_eq!(parse(text, 1_000_000_000), Some(ms), "{text}");

@@ -18,7 +18,7 @@ pub(crate) struct Problem {
     pub(crate) code: Option<ErrorCode>,
 }
 
-const ASK_FOR_RIGHTS: &str = "An administrator can allow it under Access, or with `thalweg acl grant`.";
+pub(crate) const ASK_FOR_RIGHTS: &str = "An administrator can grant rights under Access, or with `thalweg acl grant`.";
 const SEE_HEALTH: &str = "Try again in a moment. The overview shows failed nodes.";
 
 impl Problem {

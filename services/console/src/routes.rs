@@ -4,7 +4,7 @@ use futures::future::LocalBoxFuture;
 
 use self::Class::{Change, Login, Page, Step, Upload};
 use crate::http::Reply;
-use crate::pages::{access, connect, groups, links, nodes, overview, schemas, settings, store, topics};
+use crate::pages::{access, connect, groups, links, nodes, overview, partitions, schemas, settings, store, topics};
 use crate::problem::Result;
 use crate::visit::Visit;
 use crate::{login, params, records};
@@ -38,6 +38,7 @@ macro_rules! routes {
 
 const ROUTES: &[Route] = routes! {
     "" Page overview::show,
+    "partitions" Page partitions::list,
     "login" Login login::with_password,
     "login/oidc" Login login::begin_oidc,
     "login/callback" Login login::finish_oidc,
@@ -50,6 +51,7 @@ const ROUTES: &[Route] = routes! {
     "nodes/*/maintenance" Change nodes::maintenance,
     "nodes/*/decommission" Change nodes::decommission,
     "nodes/*/activate" Change nodes::activate,
+    "nodes/*/forget" Change nodes::forget,
     "balance" Change nodes::balance,
 
     "topics" Page topics::list,

@@ -101,6 +101,15 @@ impl Visit {
         self.may(Operation::Describe, on)
     }
 
+    /// Whether a rule or a role covers every name. It tells nothing of the names that exist.
+    pub(crate) fn sees_all(&self, on: fn(&'static str) -> On<'static>) -> bool {
+        self.may_see(on("*"))
+    }
+
+    pub(crate) fn sees_all_topics(&self) -> bool {
+        self.sees_all(On::Topic)
+    }
+
     /// Whether to offer a change. The broker decides on the change itself.
     pub(crate) fn may_change(&self, operation: Operation, on: On<'_>) -> bool {
         !self.console.settings.is_read_only && self.may(operation, on)

@@ -56,9 +56,25 @@ def review(page, **fields):
         field = page.locator(f"[name={name.replace('_', '-')}]")
         if field.evaluate("it => it.tagName") == "SELECT":
             field.select_option(value)
+        elif value is True:
+            field.check()
         else:
             field.fill(str(value))
     press(page, "Review")
+
+
+def download(page, label):
+    page.get_by_text("Export").click()
+    with page.expect_download() as started:
+        follow(page, label)
+    page.keyboard.press("Escape")
+    return Path(started.value.path()).read_bytes()
+
+
+def upload(page, topic, name, content, **fields):
+    page.goto(f"/topics/{topic}/upload")
+    page.get_by_label("File", exact=True).set_input_files({"name": name, "mimeType": "text/plain", "buffer": content})
+    review(page, **fields)
 
 
 def command(page):

@@ -36,11 +36,11 @@ SETTINGS = {
     "transaction.state.log.num.partitions": 1,
     "share.coordinator.state.topic.num.partitions": 1,
     "thalweg.balance.enable": "false",
+    "auto.leader.rebalance.enable": "false",
     "remote.log.storage.system.enable": "true",
     "thalweg.remote.upload.interval.ms": -1,
 }
 OWN_SETTINGS = {
-    1: {},
     2: {
         "thalweg.console.oidc.issuer": f"http://localhost:{PROVIDER_PORT}",
         "thalweg.console.oidc.client.id": "console",
@@ -128,6 +128,14 @@ class Node:
             self.start()
             self.await_ready()
 
+    @contextmanager
+    def frozen(self):
+        self.process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
+
     def __enter__(self):
         return self.await_ready()
 
@@ -148,7 +156,7 @@ def member(folder, number):
         "thalweg.cores": 1,
     }
     (folder / "store").mkdir(exist_ok=True)
-    return Node(folder / f"node-{number}", SETTINGS | own | OWN_SETTINGS[number])
+    return Node(folder / f"node-{number}", SETTINGS | own | OWN_SETTINGS.get(number, {}))
 
 
 def console(number):

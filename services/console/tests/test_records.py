@@ -4,13 +4,12 @@ import json
 import signal
 import threading
 from functools import partial
-from pathlib import Path
 
 import pytest
 from playwright.sync_api import expect
 
 from applications import MARKUP, ORDER, PROTO, avro, commit, fill, producer, read, with_schema, write
-from browsing import apply, column, command, follow, inspect, opens, press, review, row, says
+from browsing import apply, column, command, download, follow, inspect, opens, press, review, row, says, upload
 from cluster import PATIENCE_SECONDS, eventually, shell, thalweg
 
 START_MS = 1_790_000_000_000
@@ -42,20 +41,6 @@ def lists_in_order(page, load, numbers):
         if keys(page) == expected or not has_slow_step(page):
             break
     assert keys(page) == expected
-
-
-def download(page, label):
-    page.get_by_text("Export").click()
-    with page.expect_download() as started:
-        follow(page, label)
-    page.keyboard.press("Escape")
-    return Path(started.value.path()).read_bytes()
-
-
-def upload(page, topic, name, content, **fields):
-    page.goto(f"/topics/{topic}/upload")
-    page.get_by_label("File", exact=True).set_input_files({"name": name, "mimeType": "text/plain", "buffer": content})
-    review(page, **fields)
 
 
 def contents(topic):
@@ -278,7 +263,7 @@ def test_no_page_search_or_export_shows_a_masked_field(page):
     page.goto("/topics/payments/records")
     says(page, '"note":"007","card":"••••"', "masked")
     search(page, "secret")
-    says(page, "No record matches")
+    says(page, "No record has this text")
     page.goto("/topics/payments/copy")
     review(page, to="payments")
     says(page, "a copy would show them")
@@ -306,6 +291,8 @@ def test_events_keep_their_types_in_the_list_in_a_decoded_copy_and_when_sent_aga
         upload(page, "typed", "typed.jsonl", lines)
         apply(page, "Wrote 1 record")
     upload(page, "typed", "typed.jsonl", decoded, schema="")
+    says(page, "Line 1: it was decoded with a schema, and would be written as JSON text")
+    upload(page, "typed", "typed.jsonl", decoded, schema="", as_json=True)
     says(page, "decoded keys and values lose their schemas")
     page.goto("/topics/typed/records/0/0")
     follow(page, "Send again")

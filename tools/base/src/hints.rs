@@ -40,6 +40,8 @@ impl From<Error> for Failure {
             Error::BeyondEnd { .. } => plain
                 .with_code(ErrorCode::OffsetOutOfRange)
                 .hint("name single partitions as TOPIC:0,1, or delete all records with --before end"),
+            Error::Untrimmable { .. } => plain.with_code(ErrorCode::PolicyViolation),
+            Error::TopicReplaced { .. } => missing(),
             Error::UnknownRule => plain.hint("upgrade `thalweg`"),
             Error::NoQuorum => plain.hint("try again in a moment"),
             Error::VotersUnchanged(error) if error.code() == Some(ErrorCode::InvalidRequest) => {

@@ -64,9 +64,7 @@ fn parse_action(text: &str) -> Result<String, String> {
 }
 
 fn parse_time(text: &str) -> Result<i64, String> {
-    let now_ms = time::now_ms();
-    time::parse(text, now_ms)
-        .or_else(|| now_ms.checked_sub(time::parse_duration(text)?))
+    time::parse(text, time::now_ms())
         .ok_or_else(|| "expected an age such as 90s, 2h or 7d, or a time such as 2026-11-20T07:00Z".to_owned())
 }
 

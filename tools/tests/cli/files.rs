@@ -113,9 +113,18 @@ fn a_failure_after_the_first_records_says_how_to_go_on() {
         operator.pipe("a:1\nb:2\nc:3\nd:4\n", &format!("produce {topic} -K : --skip 2")).ok();
         assert_eq!(operator.run(&format!("consume {topic} -e")).ok(), "1\n2\n3\n4\n");
 
-        operator.save("input", format!("skipped\n5\n{}\n7\n", "x".repeat(600_000)));
-        let refused = operator.run(&format!("produce {topic} -f input --skip 1 -X batch.num.messages=1"));
+        // Only the broker can tell whether a compressed batch is too large.
+        let noise: String =
+            (0..200_000_u64).map(|n| format!("{:x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40)).collect();
+        operator.save("input", format!("skipped\n5\n{noise}\n7\n"));
+        let refused = operator.run(&format!("produce {topic} -f input --skip 1 -z lz4 -X batch.num.messages=1"));
         assert!(refused.failed().contains("max.message.bytes") && refused.stderr.contains("--skip 2"), "{refused}");
+
+        let checked = operator.run(&format!("produce {topic} -f input"));
+        assert!(
+            checked.failed().contains("line 3: it takes") && checked.stderr.contains("nothing was written"),
+            "{checked}"
+        );
     });
 }
 
@@ -123,7 +132,7 @@ fn a_failure_after_the_first_records_says_how_to_go_on() {
 fn odd_records_go_around_unchanged() {
     let header = json!({"key": "\u{fffd}", "key_base64": "/w==", "value_base64": "/g=="});
     let records = [json!(0), Value::Null].map(|timestamp| {
-        json!({"partition": 0, "timestamp": timestamp, "key": "", "value": "\u{feff}a\r\n", "headers": [header]})
+        json!({"partition": 0, "timestamp": timestamp, "key": "", "value": "\u{feff}a\r\n", "headers": [header], "topic_partitions": 1})
     });
     with_topic(|operator, topic| {
         let lines = (0..).zip(records).map(|(offset, mut record)| {

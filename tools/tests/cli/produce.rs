@@ -86,6 +86,43 @@ fn what_consume_writes_as_json_produce_reads() {
 }
 
 #[test]
+fn a_copy_into_other_partitions_places_records_by_their_keys() {
+    let broker = broker();
+    let run = |words: &[&str], input: &str| thalweg_with_input(broker.bootstrap(), words, input.as_bytes());
+    let places = |topic: &str| {
+        let records = run(&["consume", topic, "-e", "-f", "%k %p\\n"], "");
+        records.ok().lines().map(str::to_owned).collect::<std::collections::BTreeSet<_>>()
+    };
+    let [narrow, wide, copy, kept] = ["narrow", "wide", "copy", "kept"].map(unique);
+    run(&["topic", "create", &narrow, "-p", "1"], "").ok();
+    run(&["topic", "create", &wide, &copy, &kept, "-p", "3"], "").ok();
+    let input: String = (0..20).map(|n| format!("k{n}:v\n")).collect();
+    run(&["produce", &narrow, "-K", ":"], &input).ok();
+    run(&["produce", &wide, "-K", ":"], &input).ok();
+
+    let lines = run(&["consume", &narrow, "-e", "--json"], "");
+    run(&["produce", &copy, "--json-lines"], &lines.ok()).ok();
+    run(&["produce", &kept, "--json-lines", "--partitions", "keep"], &lines.ok()).ok();
+    assert_eq!((places(&copy), places(&kept)), (places(&wide), places(&narrow)));
+    assert_ne!(places(&copy), places(&kept));
+}
+
+#[test]
+fn records_older_than_the_retention_need_another_time_or_consent() {
+    let broker = broker();
+    let topic = unique("old");
+    thalweg(broker.bootstrap(), &["topic", "create", &topic, "-p", "1"]).ok();
+    let produce = |options: &[&str]| {
+        let words = [&["produce", &topic, "--json-lines"], options].concat();
+        thalweg_with_input(broker.bootstrap(), &words, br#"{"value":"v","timestamp":1700000000000}"#)
+    };
+    let refused = produce(&[]);
+    assert!(refused.failed().contains("line 1: it is older than the topic's retention.ms"), "{refused}");
+    assert!(produce(&["--timestamp", "now"]).ok().contains("offset 0"));
+    assert!(produce(&["--accept", "expired-records"]).ok().contains("offset 1"));
+}
+
+#[test]
 fn records_that_are_refused_fail_the_command() {
     let broker = broker();
     let topic = unique("refused");

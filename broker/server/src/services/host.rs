@@ -68,6 +68,10 @@ impl Host for Shared {
         self.ready.load(Ordering::Acquire)
     }
 
+    fn has_controller(&self) -> bool {
+        self.figures.metadata_leaderless.get() == 0
+    }
+
     fn tls(&self, listener: usize) -> Option<Arc<ServerConfig>> {
         self.tls.of(listener).map(|tls| Arc::clone(&tls.server))
     }

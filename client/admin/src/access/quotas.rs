@@ -111,7 +111,7 @@ pub struct Change {
 pub async fn alter_all(brokers: &mut impl Brokers, changes: &[Change]) -> Vec<Result<()>> {
     let mut pieces = Pieces::weighted(changes, LIMITS, |change| change.limits.len().max(1));
     while let Some(piece) = pieces.next_piece() {
-        pieces.record(alter_piece(brokers, &piece).await);
+        pieces.record(alter_piece(brokers, &piece, false).await);
     }
     let outcomes = pieces.into_outcomes();
 
@@ -128,16 +128,22 @@ pub async fn alter_all(brokers: &mut impl Brokers, changes: &[Change]) -> Vec<Re
 
 /// Like [`alter_all`], for one entity.
 pub async fn alter(brokers: &mut impl Brokers, entity: &Entity, limits: &[(&str, Option<f64>)]) -> Result<()> {
-    let limits = limits.iter().map(|(key, limit)| ((*key).to_owned(), *limit)).collect();
-    only(alter_all(brokers, &[Change { entity: entity.clone(), limits }]).await)
+    only(alter_all(brokers, &[Change::of(entity, limits)]).await)
+}
+
+/// Fails if the broker would refuse [`alter`]. Changes nothing.
+pub async fn validate(brokers: &mut impl Brokers, entity: &Entity, limits: &[(&str, Option<f64>)]) -> Result<()> {
+    Ok(only(alter_piece(brokers, &[&Change::of(entity, limits)], true).await?)?)
 }
 
 async fn alter_piece(
     brokers: &mut impl Brokers,
     changes: &[&Change],
+    only_validates: bool,
 ) -> thalweg_client::Result<Vec<thalweg_client::Result<()>>> {
-    let request =
-        AlterClientQuotasRequest::default().with_entries(changes.iter().map(|change| change.entry()).collect());
+    let request = AlterClientQuotasRequest::default()
+        .with_entries(changes.iter().map(|change| change.entry()).collect())
+        .with_validate_only(only_validates);
     let mut outcomes = BTreeMap::new();
     for result in brokers.call(To::Any, &request).await?.entries {
         let parts =
@@ -150,6 +156,10 @@ async fn alter_piece(
 }
 
 impl Change {
+    fn of(entity: &Entity, limits: &[(&str, Option<f64>)]) -> Self {
+        Self { entity: entity.clone(), limits: limits.iter().map(|(key, limit)| ((*key).to_owned(), *limit)).collect() }
+    }
+
     fn entry(&self) -> EntryData {
         let parts = self.entity.iter().map(|(kind, name)| {
             EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))

@@ -16,8 +16,8 @@ use crate::encoding::{from_base64, from_hex};
 use crate::near::suggestion;
 
 const BYTES_FIELDS: [&str; 6] = ["key", "key_base64", "key_hex", "value", "value_base64", "value_hex"];
-/// `topic` and `offset` tell where `thalweg consume --json` read the record.
-const OTHER_FIELDS: [&str; 5] = ["headers", "partition", "timestamp", "topic", "offset"];
+/// The last three tell where `thalweg consume --json` read the record.
+const OTHER_FIELDS: [&str; 6] = ["headers", "partition", "timestamp", "topic", "offset", "topic_partitions"];
 /// `thalweg consume --decode --json` adds these.
 const DECODED_FIELDS: [&str; 4] = ["key_schema", "key_error", "value_schema", "value_error"];
 
@@ -110,6 +110,7 @@ fn from_envelope(object: &RawValue, options: &Options<'_>) -> Result<Record, Fla
     if partition.is_some_and(|partition| partition < 0) {
         return Err(invalid("a partition is not negative"));
     }
+    let topic_partitions = fields.parse::<usize>("topic_partitions")?;
     let timestamp = match fields.parse::<i64>("timestamp")? {
         // A record that was read keeps its timestamp, even none. In others, 0 means now, as in librdkafka.
         given if fields.get("offset").is_some() && fields.has("timestamp") => given.or(Some(-1)),
@@ -127,6 +128,7 @@ fn from_envelope(object: &RawValue, options: &Options<'_>) -> Result<Record, Fla
                 value,
                 headers,
                 partition,
+                topic_partitions,
                 timestamp,
                 written: Written::AsStored,
             });
@@ -146,6 +148,7 @@ fn from_envelope(object: &RawValue, options: &Options<'_>) -> Result<Record, Fla
         written: if loses_schema { Written::AsJsonOnly } else { Written::AsLine { key_schema, value_schema } },
         headers,
         partition,
+        topic_partitions,
         timestamp,
     })
 }

@@ -1,6 +1,7 @@
 //! Records from files as spreadsheets, editors and shells save them.
 
 pub mod csv;
+pub mod intake;
 pub mod json;
 mod rows;
 pub mod unicode;
@@ -24,6 +25,8 @@ pub struct Record {
     pub value: Option<Vec<u8>>,
     pub headers: Vec<Header>,
     pub partition: Option<i32>,
+    /// The number of partitions of the topic that it was read from.
+    pub topic_partitions: Option<usize>,
     pub timestamp: Option<i64>,
     #[serde(skip)]
     pub written: Written,

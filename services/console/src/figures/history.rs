@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use thalweg_admin::metrics::interpolate;
 use thalweg_client::driver::Client;
+use thalweg_service::Broker;
 use thalweg_service::tasks::spawn_local;
 
 use super::sheet::Fold::{Max, Rate};
@@ -50,9 +51,9 @@ pub(crate) struct Point {
 pub(crate) struct History(RefCell<VecDeque<Point>>);
 
 impl History {
-    pub(super) fn start(client: Client) -> Rc<Self> {
+    pub(super) fn start(broker: Broker, client: Client) -> Rc<Self> {
         let history = Rc::new(Self::default());
-        spawn_local(Rc::clone(&history).run(client));
+        spawn_local(Rc::clone(&history).run(broker, client));
         history
     }
 
@@ -61,10 +62,10 @@ impl History {
         self.0.borrow().iter().copied().collect()
     }
 
-    async fn run(self: Rc<Self>, client: Client) {
+    async fn run(self: Rc<Self>, broker: Broker, client: Client) {
         let mut last = None;
         loop {
-            last = SURVEY.take(client.clone(), last).await.ok().map(Rc::new);
+            last = SURVEY.take(client.clone(), last, broker.host().has_controller()).await.ok().map(Rc::new);
             let point = last.as_deref().filter(|sheet| sheet.has_rates && sheet.has_all_nodes()).map(point_of);
             let is_empty = self.add(point);
             tokio::time::sleep(if is_empty { FIRST_INTERVAL } else { INTERVAL }).await;

@@ -4,6 +4,7 @@
 
 mod history;
 mod reach;
+pub(crate) mod services;
 mod sheet;
 mod watch;
 
@@ -13,6 +14,7 @@ use std::time::Duration;
 use thalweg_admin::health::Health;
 use thalweg_client::driver::Client;
 use thalweg_client::metadata::known;
+use thalweg_messages::link::LinkStatus;
 use thalweg_service::Broker;
 
 pub(crate) use self::history::{History, Point};
@@ -92,6 +94,8 @@ const CLIENTS: Survey = Survey {
 pub(crate) struct Figures {
     pub(crate) history: Rc<History>,
     pub(crate) health: Rc<Watch<Health>>,
+    pub(crate) links: Rc<Watch<Vec<LinkStatus>>>,
+    pub(crate) store: Rc<Watch<services::Store>>,
     pub(crate) topics: Rc<Watch<Sheet>>,
     pub(crate) groups: Rc<Watch<Sheet>>,
     pub(crate) nodes: Rc<Watch<Sheet>>,
@@ -104,22 +108,34 @@ impl Figures {
         // A node handles a connection's requests in order, so each has its own.
         let client = || broker.own_client(crate::NAME, TIMEOUT);
         let sheets = |survey: &'static Survey| {
-            Watch::new(client(), Duration::from_secs(5), move |client, last| Box::pin(survey.take(client, last)))
+            let broker = broker.clone();
+            Watch::new(client(), Duration::from_secs(5), move |client, last| {
+                Box::pin(survey.take(client, last, broker.host().has_controller()))
+            })
         };
+        // These answers wait for a node that hangs.
+        let patient = || broker.own_client(crate::NAME, 3 * TIMEOUT);
         Self {
-            history: History::start(client()),
+            history: History::start(broker.clone(), client()),
             health: Watch::new(client(), Duration::from_secs(2), |mut client, _| {
                 Box::pin(async move {
                     let controller = quorum(&client).await.and_then(|quorum| known(quorum.leader_id.0));
                     Ok(Health::with_controller(&mut client, controller).await?)
                 })
             }),
+            links: Watch::new(patient(), Duration::from_secs(2), |client, _| Box::pin(services::links(client))),
+            store: Watch::new(patient(), Duration::from_secs(5), |client, _| Box::pin(services::store(client))),
             topics: sheets(&TOPICS),
             groups: sheets(&GROUPS),
             nodes: sheets(&NODES),
             clients: sheets(&CLIENTS),
             client: client(),
         }
+    }
+
+    /// The console's own client, which has all rights.
+    pub(crate) fn client(&self) -> Client {
+        self.client.fork()
     }
 
     /// Whether the running nodes together list all groups or transactions of this internal topic.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use thalweg_admin::metrics::{self, PREFIX};
@@ -15,11 +15,13 @@ use thalweg_messages::admin::{AdminReply, AdminRequest};
 
 use super::reach;
 use crate::problem::Result;
-use crate::ui::{Notice, Tone, format};
+use crate::ui::{Figure, Notice, Tone, format};
 
 /// Stands for the node that was asked.
 pub(super) const NODE: &str = "";
 const DROPPED_SERIES: &str = "metrics_dropped_series";
+/// Twice the longest pause between two surveys.
+const STALE_AFTER: Duration = Duration::from_secs(30);
 
 /// How the series of a row become one value.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -58,6 +60,9 @@ pub(crate) struct Sheet {
     /// A node has dropped series.
     is_cut: bool,
     nodes_down: Vec<i32>,
+    /// Without a controller, the nodes that seem down may be the ones that serve.
+    has_controller: bool,
+    taken: Instant,
     /// The survey has metrics of groups, and some groups have no coordinator.
     lacks_groups: bool,
 }
@@ -65,12 +70,18 @@ pub(crate) struct Sheet {
 #[derive(Clone, Copy)]
 pub(crate) struct Row<'a> {
     sheet: Option<&'a Sheet>,
+    is_pending: bool,
     key: &'a str,
     values: &'a [f64],
 }
 
 impl Survey {
-    pub(super) async fn take(&'static self, mut client: Client, last: Option<Rc<Sheet>>) -> Result<Sheet> {
+    pub(super) async fn take(
+        &'static self,
+        mut client: Client,
+        last: Option<Rc<Sheet>>,
+        has_controller: bool,
+    ) -> Result<Sheet> {
         let names = self.metrics.iter().map(|(name, _)| name.trim_end_matches("_bucket")).chain([DROPPED_SERIES]);
         let prefixes = names.map(|name| format!("{PREFIX}{name}")).collect();
         let request = &AdminRequest::Metrics { prefixes, detail: Some(self.detail.to_owned()) };
@@ -92,7 +103,7 @@ impl Survey {
             (join_all(asked).await, last.map(|last| Arc::clone(&last.scrapes)).unwrap_or_default());
         let sheet = tokio::task::spawn_blocking(move || self.sheet(answers, &earlier)).await;
         let sheet = sheet.expect("a panic ends the process, and the runtime never stops");
-        Ok(Sheet { nodes_down: ids(true).collect(), lacks_groups, ..sheet })
+        Ok(Sheet { nodes_down: ids(true).collect(), has_controller, lacks_groups, ..sheet })
     }
 
     fn sheet(&'static self, answers: Vec<(i32, Option<(String, Instant)>)>, earlier: &BTreeMap<i32, Scrape>) -> Sheet {
@@ -126,6 +137,8 @@ impl Survey {
             scrapes: Arc::new(scrapes),
             silent,
             nodes_down: Vec::new(),
+            has_controller: true,
+            taken: Instant::now(),
             lacks_groups: false,
         }
     }
@@ -165,12 +178,12 @@ fn rate(value: f64, before: Option<&f64>, seconds: f64) -> f64 {
 
 impl Sheet {
     pub(crate) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
-        self.rows.iter().map(|(key, values)| Row { sheet: Some(self), key, values })
+        self.rows.iter().map(|(key, values)| Row { sheet: Some(self), is_pending: false, key, values })
     }
 
     /// Whether every running node has sent all its series.
     pub(super) fn has_all_nodes(&self) -> bool {
-        self.silent.is_empty() && !self.is_cut
+        self.silent.is_empty() && !self.is_cut && self.has_controller
     }
 
     /// Whether something that it lacks does not exist.
@@ -209,16 +222,17 @@ impl super::Latest<Sheet> {
         self.value.as_ref().is_some_and(|sheet| sheet.is_whole() && sheet.nodes_down.is_empty())
     }
 
-    /// The first answers are still on their way.
-    pub(crate) const fn is_pending(&self) -> bool {
-        self.value.is_none() && self.problem.is_none()
-    }
-
     /// A row that no node has reported has no values.
     pub(crate) fn row(&self, labels: &[&str]) -> Row<'_> {
         let sheet = self.value.as_deref();
         let found = sheet.and_then(|sheet| sheet.rows.get_key_value(labels.join("\0").as_str()));
-        found.map_or(Row { sheet, key: "", values: &[] }, |(key, values)| Row { sheet, key, values })
+        let unreported = Row { sheet, is_pending: self.is_pending(), key: "", values: &[] };
+        found.map_or(unreported, |(key, values)| Row { key, values, ..unreported })
+    }
+
+    /// A figure that the sheet should have, and lacks.
+    pub(crate) const fn missing(&self) -> Figure {
+        if self.is_pending() { Figure::Pending } else { Figure::Unknown }
     }
 
     pub(crate) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
@@ -239,13 +253,29 @@ impl super::Latest<Sheet> {
 }
 
 impl<'a> Row<'a> {
-    /// A counter that no node has reported has the rate 0, unless a node is missing.
+    /// The value for decisions. Pages print the [`Self::figure`].
     pub(crate) fn get(&self, metric: &str) -> Option<f64> {
-        let sheet = self.sheet?;
+        self.figure(metric).value()
+    }
+
+    pub(crate) fn figure(&self, metric: &str) -> Figure {
+        let Some(sheet) = self.sheet else { return if self.is_pending { Figure::Pending } else { Figure::Unknown } };
         let found = sheet.survey.metrics.iter().enumerate().find(|(_, (name, _))| *name == metric);
         let (column, (_, fold)) = found.expect("the survey has the metric");
-        let value = self.values.get(column).copied().filter(|value| !value.is_nan());
-        value.or((*fold == Fold::Rate && sheet.has_rates && sheet.has_all_nodes()).then_some(0.0))
+        let is_of_one_node = !self.node().is_empty();
+
+        let figure = match self.values.get(column).copied().filter(|value| !value.is_nan()) {
+            Some(value) => Figure::Known(value).at_least_unless(is_of_one_node || sheet.has_all_nodes()),
+            None if *fold == Fold::Rate && !sheet.has_rates => Figure::Pending,
+            None if !is_of_one_node && !sheet.is_whole() => Figure::Unknown,
+            // A counter appears at its first use.
+            None if *fold == Fold::Rate => Figure::Known(0.0),
+            None => Figure::Absent,
+        };
+        match (figure, sheet.taken.elapsed()) {
+            (Figure::Known(value), age) if age > STALE_AFTER => Figure::Stale(value, age),
+            _ => figure,
+        }
     }
 
     pub(crate) fn label(&self, label: &str) -> &'a str {
@@ -261,8 +291,6 @@ impl<'a> Row<'a> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     const SURVEY: Survey = Survey {

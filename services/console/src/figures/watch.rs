@@ -36,6 +36,13 @@ pub(crate) struct Latest<T> {
     pub(crate) problem: Option<Problem>,
 }
 
+impl<T> Latest<T> {
+    /// The first answers are still on their way.
+    pub(crate) const fn is_pending(&self) -> bool {
+        self.value.is_none() && self.problem.is_none()
+    }
+}
+
 impl<T: 'static> Watch<T> {
     /// `measure` gets the previous value.
     pub(super) fn new(

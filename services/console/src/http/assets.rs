@@ -13,7 +13,7 @@ macro_rules! assets {
     ($($name:literal),*) => { [$(($name, include_str!(concat!("../../assets/", $name)))),*] };
 }
 
-const ASSETS: [(&str, &str); 10] = assets![
+const ASSETS: [(&str, &str); 11] = assets![
     "console.css",
     "icon.svg",
     "icons.svg",
@@ -21,6 +21,7 @@ const ASSETS: [(&str, &str); 10] = assets![
     "chart.js",
     "controls.js",
     "page.js",
+    "forms.js",
     "records.js",
     "refresh.js",
     "upload.js"

@@ -1,17 +1,14 @@
 //! The links of this cluster, and their mirrors.
 
-use thalweg_admin::nodes::call_admin;
-use thalweg_messages::admin::{AdminReply, AdminRequest};
-use thalweg_messages::link::{
-    LinkReply, LinkRequest, LinkStatus, MirrorStatus, PartitionStatus, Problem as LinkProblem, Stage,
-};
+use thalweg_messages::link::{Lag, LinkStatus, MirrorStatus, Problem as LinkProblem, Stage};
 use thalweg_model::security::acl::Operation;
 
 use super::topics;
+use crate::figures::services;
 use crate::http::Reply;
 use crate::params;
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Link, Notice, Page, Table, Tone, facts};
+use crate::ui::{Cell, Figure, Link, Notice, Page, Table, Tone, facts};
 use crate::visit::{On, Visit};
 
 const NOTICES_MAX: usize = 10;
@@ -21,13 +18,21 @@ async fn all(visit: &Visit) -> Result<Vec<LinkStatus>> {
     if visit.image().links.is_empty() {
         return Ok(Vec::new());
     }
-    let request = AdminRequest::Link(Box::new(LinkRequest::Status { name: None }));
-    if let Some(AdminReply::Link(reply)) = call_admin(&mut visit.client().fork(), &request).await?
-        && let LinkReply::Status(all) = *reply
-    {
-        return Ok(all);
+    services::links(visit.client().fork()).await
+}
+
+fn problems(link: &LinkStatus) -> Vec<String> {
+    [link.doubts(), link.all_problems()].concat()
+}
+
+/// For the overview. The problems themselves may name topics.
+pub(super) fn trouble(link: &LinkStatus) -> Option<Notice> {
+    if problems(link).is_empty() {
+        return None;
     }
-    Err(Problem::invalid("The node's reply does not fit the request."))
+    let name = &link.spec.name;
+    let notice = Notice::new(Tone::Warn, &format!("Link `{name}` has a problem")).says(&link.doubts().join("\n"));
+    Some(notice.link(Link::new("Show the link", params::path("links", name))))
 }
 
 fn state(link: &LinkStatus) -> Cell {
@@ -37,26 +42,31 @@ fn state(link: &LinkStatus) -> Cell {
     if link.problems.iter().any(|line| LinkProblem::is_among(line, &[LinkProblem::Unfenced])) {
         return Cell::badge("old site not fenced", Tone::Bad);
     }
+    if !link.doubts().is_empty() {
+        return Cell::badge("unknown", Tone::Warn);
+    }
     Cell::badge(link.state_name(), if link.all_problems().is_empty() { Tone::Good } else { Tone::Warn })
 }
 
 fn age(ms: Option<u64>) -> Cell {
-    Cell::seconds(ms.map(|ms| ms as f64 / 1000.0))
+    Cell::seconds(ms.map_or(Figure::Unknown, Figure::of_ms))
 }
 
-/// The partitions that are being copied.
-fn copying(mirrors: &[MirrorStatus]) -> impl Iterator<Item = &PartitionStatus> {
-    let mirrors = mirrors.iter().filter(|mirror| mirror.stage.is_copying());
-    mirrors.flat_map(|mirror| &mirror.partitions).filter(|partition| partition.stop.is_none())
+/// A part of the lag of the mirrors that are being copied. That of a stopped partition is unknown.
+fn lag(link: &LinkStatus, mirrors: &[MirrorStatus], part: fn(Lag) -> Figure) -> Figure {
+    let copied = mirrors.iter().filter(|mirror| mirror.stage.is_copying()).flat_map(|mirror| &mirror.partitions);
+    let lag = link.lag_of(copied.filter(|partition| partition.stop.is_none()));
+    lag.map_or(Figure::Absent, part).at_least_unless(!mirrors.iter().any(MirrorStatus::is_stopped))
 }
 
-fn with_lag<'a, T>(table: Table<'a, T>, mirrors: fn(&T) -> &[MirrorStatus]) -> Table<'a, T> {
-    let lag = move |it: &T| copying(mirrors(it)).filter_map(PartitionStatus::lag).reduce(|a, b| a + b);
-    let bytes = move |it: &T| copying(mirrors(it)).map(|it| it.lag_bytes as f64).reduce(|a, b| a + b);
+fn with_lag<'a, T>(table: Table<'a, T>, lag: impl Fn(&T, fn(Lag) -> Figure) -> Figure + Copy + 'a) -> Table<'a, T> {
+    let offsets = |lag: Lag| Figure::count(lag.offsets).at_least_unless(lag.is_current);
+    let bytes = |lag: Lag| Figure::count(lag.bytes).at_least_unless(lag.is_current);
+    let time = |lag: Lag| Figure::of_ms(lag.ms).at_least_unless(lag.has_all_leaders);
     table
-        .number("Lag", move |it| lag(it).map_or_else(Cell::none, Cell::count))
-        .number("Lag in bytes", move |it| Cell::bytes(bytes(it)))
-        .number("Lag in time", move |it| age(copying(mirrors(it)).map(|it| it.lag_ms).max()))
+        .number("Lag", move |it| Cell::count(lag(it, offsets)))
+        .number("Lag in bytes", move |it| Cell::bytes(lag(it, bytes)))
+        .number("Lag in time", move |it| Cell::seconds(lag(it, time)))
 }
 
 pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
@@ -64,11 +74,13 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let table = Table::new("Links", &links)
         .text("Link", |it| Cell::link(&it.spec.name, params::path("links", &it.spec.name)).note(&it.spec.from))
         .text("State", state)
-        .number("Mirrors", |it| Cell::count(it.mirrors.len()));
-    let table = with_lag(table, |it| &it.mirrors).number("Source last heard", |it| age(it.silent_ms)).empty(
-        "This cluster has no links",
-        "`thalweg link create` mirrors the topics of another cluster, for a migration or a second site.",
-    );
+        .number("Mirrors", |it| Cell::count(Figure::count(it.mirrors.len())));
+    let table = with_lag(table, |it, part| lag(it, &it.mirrors, part))
+        .number("Source last heard", |it| age(it.silent_ms))
+        .empty(
+            "This cluster has no links",
+            "`thalweg link create` mirrors the topics of another cluster, for a migration or a second site.",
+        );
     Ok(Page::new("Links").block(table.html(visit)).live(true).reply(visit))
 }
 
@@ -81,10 +93,11 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         // They may name topics.
         link.problems.clear();
     }
-    let problems = link.all_problems();
+    let problems = problems(&link);
+    let is_sure = link.doubts().is_empty();
     let notices =
         problems.iter().take(NOTICES_MAX).map(|text| Notice::new(Tone::Warn, "The link has a problem").says(text));
-    let bandwidth = link.spec.bandwidth.map_or(Cell::text("unlimited"), |rate| Cell::byte_rate(Some(rate as f64)));
+    let bandwidth = link.spec.bandwidth.map_or(Cell::text("unlimited"), |rate| Cell::byte_rate(Figure::count(rate)));
     let cut = if link.has_cuts { age(link.cut_age_ms) } else { Cell::text("none from this source") };
     let summary = facts([
         ("Source", Cell::text(&link.spec.from)),
@@ -97,12 +110,15 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         .text("Topic", |it| Cell::link(&it.name, topics::path(&it.name, "")))
         .text("State", |it| match it.stage {
             _ if it.is_stopped() => Cell::badge("stopped", Tone::Bad),
+            Stage::Following if !is_sure => Cell::unknown(),
             Stage::Following | Stage::Promoted => Cell::badge(it.stage.name(), Tone::Good),
             _ => Cell::badge(it.stage.name(), Tone::Warn),
         })
-        .number("Partitions", |it| Cell::count(it.partitions.len()));
-    let table = with_lag(table, std::slice::from_ref).section().searchable();
-    let table = table.empty("The link has no mirrors", "No topic of the source matches its expression.");
+        .number("Partitions", |it| Cell::count(Figure::count(it.partitions.len())));
+    let table = with_lag(table, |it, part| lag(&link, std::slice::from_ref(it), part)).section().searchable();
+    let table = table
+        .empty("The link has no mirrors", "No topic of the source matches its expression.")
+        .filtered(link.mirrors.len() < count);
     let page = Page::new(&link.spec.name).under(Link::new("Links", "links")).badge(Some(badge)).notices(notices);
     Ok(page.block(summary).block(table.html(visit)).live(true).reply(visit))
 }

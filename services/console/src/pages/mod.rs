@@ -6,6 +6,7 @@ pub(crate) mod groups;
 pub(crate) mod links;
 pub(crate) mod nodes;
 pub(crate) mod overview;
+pub(crate) mod partitions;
 mod runbooks;
 pub(crate) mod schemas;
 pub(crate) mod settings;

@@ -6,12 +6,13 @@ use thalweg_admin::health::{Condition, Health};
 use thalweg_messages::admin::Redundancy;
 use thalweg_model::security::acl::Operation;
 
-use super::{groups, runbooks, topics};
+use super::partitions::{self, Trouble};
+use super::{groups, links, runbooks, store, topics};
 use crate::figures::{Latest, Point, Sheet};
 use crate::http::Reply;
 use crate::problem::{Problem, Result};
 use crate::ui::format::{count, some};
-use crate::ui::{Cell, Chart, Html, Line, Link, Notice, Page, Table, Tone, Unit, facts, side_by_side};
+use crate::ui::{Cell, Chart, Figure, Html, Line, Link, Notice, Page, Table, Tone, Unit, facts, side_by_side};
 use crate::visit::{On, Visit};
 
 const TOP_ROWS: usize = 5;
@@ -27,20 +28,22 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let figures = &visit.console.figures;
     let (nodes, health, topics, groups) =
         tokio::join!(Nodes::ask(visit), figures.health.latest(), figures.topics.latest(), figures.groups.latest());
+    let services = Services::ask(visit).await;
     let points = figures.history.points();
     let down = nodes.as_ref().map_or(&[][..], |nodes| &nodes.down);
     let unchecked =
         |problem: &Problem| Notice::new(Tone::Warn, "The health of the partitions is unknown.").says(&problem.message);
     let page = Page::new("Overview")
-        .badge(Some(verdict(&health, down)))
+        .badge(Some(verdict(&health, down, &services)))
         .notices((!down.is_empty()).then(|| of_nodes(Condition::Down, down)))
         .notices(health.problem.iter().map(unchecked))
         .notices(health.value.iter().flat_map(|health| findings(visit, health)))
+        .notices(services.troubles)
         .notices(groups.gaps().or_else(|| topics.gaps()))
-        .block(summary(visit, nodes.as_ref(), health.value.as_deref(), &topics))
+        .block(summary(visit, nodes.as_ref(), &health, &topics))
         .blocks(visit.may(Operation::DescribeConfigs, On::Cluster).then(|| charts(&points)))
         .block(side_by_side([busiest(visit, &topics), lagging(visit, &groups)]));
-    let has_health = health.value.is_some() || health.problem.is_some();
+    let has_health = !health.is_pending() && !services.is_pending;
     Ok(page.live(has_health && topics.is_complete() && !points.is_empty()).reply(visit))
 }
 
@@ -60,8 +63,43 @@ impl Nodes {
     }
 }
 
-fn verdict(health: &Latest<Health>, nodes_down: &[i32]) -> Cell {
+/// The links and the remote store, which `thalweg cluster health` leaves out.
+#[derive(Default)]
+struct Services {
+    troubles: Vec<Notice>,
+    is_pending: bool,
+}
+
+impl Services {
+    async fn ask(visit: &Visit) -> Self {
+        let figures = &visit.console.figures;
+        let mut found = Self::default();
+        if !visit.image().links.is_empty() {
+            let latest = figures.links.latest().await;
+            found.add("the links", &latest, |all| all.iter().filter_map(links::trouble).collect());
+        }
+        if visit.console.broker.host().config().remote.is_enabled {
+            found.add("the remote store", &figures.store.latest().await, store::troubles);
+        }
+        found
+    }
+
+    fn add<T>(&mut self, name: &str, latest: &Latest<T>, troubles: impl Fn(&T) -> Vec<Notice>) {
+        self.is_pending |= latest.is_pending();
+        self.troubles.extend(latest.value.as_deref().map(troubles).unwrap_or_default());
+        if let Some(problem) = &latest.problem {
+            self.troubles
+                .push(Notice::new(Tone::Warn, &format!("The state of {name} is unknown.")).says(&problem.message));
+        }
+    }
+}
+
+fn verdict(health: &Latest<Health>, nodes_down: &[i32], services: &Services) -> Cell {
     match (&health.value, &health.problem, nodes_down) {
+        (Some(health), _, []) if health.healthy && !services.troubles.is_empty() => {
+            Cell::badge("Needs attention", Tone::Warn)
+        }
+        (Some(health), _, []) if health.healthy && services.is_pending => Cell::badge("Checking…", Tone::Plain),
         (Some(health), _, []) if health.healthy => Cell::badge("Healthy", Tone::Good),
         (None, None, []) => Cell::badge("Checking…", Tone::Plain),
         (None, Some(_), []) => Cell::unknown(),
@@ -96,20 +134,19 @@ fn findings(visit: &Visit, health: &Health) -> Vec<Notice> {
     findings.extend(health.controller.is_none().then(|| {
         problem(Tone::Bad, "Controller: nobody leads it, or its leader does not respond".into(), NO_CONTROLLER)
     }));
-    let partitions = |tone, words: &str, names: &[String], alert| {
-        let title = format!("{} {words}", count(names.len(), "partition"));
-        (!names.is_empty()).then(|| problem(tone, title, alert).says(&visible_partitions(visit, names)))
+    let partitions = |trouble: Trouble, names: &[String], alert| {
+        (!names.is_empty()).then(|| runbooks::explained(of_partitions(visit, trouble, names), alert))
     };
-    findings.extend(partitions(Tone::Bad, "without leader", &health.without_leader, LEADERLESS));
+    findings.extend(partitions(Trouble::Leaderless, &health.without_leader, LEADERLESS));
     let mut refusing = BTreeMap::<_, Vec<_>>::new();
     for it in &health.refusing_writes {
         let reason = if visit.may_see(On::Topic(&it.topic)) { it.reason.as_str() } else { "" };
         refusing.entry(reason).or_default().push(format!("{}-{}", it.topic, it.partition));
     }
     for (reason, names) in refusing.into_iter().take(10) {
-        findings.extend(partitions(Tone::Bad, "refusing writes", &names, REFUSING).map(|notice| notice.says(reason)));
+        findings.extend(partitions(Trouble::Refusing, &names, REFUSING).map(|notice| notice.says(reason)));
     }
-    findings.extend(partitions(Tone::Warn, "under-replicated", &health.under_replicated, UNDER_REPLICATED));
+    findings.extend(partitions(Trouble::UnderReplicated, &health.under_replicated, UNDER_REPLICATED));
     for (node, concern) in health.each_concern() {
         let tone = if concern.is_ailment { Tone::Bad } else { Tone::Warn };
         findings.push(Notice::new(tone, &format!("Node {node}: {}", concern.subject)).says(&concern.message));
@@ -125,22 +162,21 @@ fn redundancy(visit: &Visit, found: &Redundancy) -> Vec<Notice> {
         let title = format!("{} with a single copy", count(found.single_copy.len(), "topic"));
         let names = some(found.single_copy.iter().filter(|topic| visit.may_see(On::Topic(topic))));
         let remedy = "Raise each with `thalweg reassign start --topic TOPIC --replication-factor 3`.";
-        notices.push(Notice::new(Tone::Warn, &title).says(&names).says(remedy));
+        notices.push(Notice::new(Tone::Warn, &title).says(&names).says(remedy).link(Trouble::SingleCopy.link()));
     }
     if !found.sharing_racks.is_empty() {
-        let title = format!("{} with replicas that share a rack", count(found.sharing_racks.len(), "partition"));
-        let names = visible_partitions(visit, &found.sharing_racks);
         let remedy = "The balancer spreads them if they are not pinned, and another rack's node is up and keeps 10 % \
                       of free space.";
-        notices.push(Notice::new(Tone::Warn, &title).says(&names).says(remedy));
+        notices.push(of_partitions(visit, Trouble::SharingRack, &found.sharing_racks).says(remedy));
     }
     notices
 }
 
-/// Some of the names, each `topic-partition`, that the user may see.
-fn visible_partitions(visit: &Visit, names: &[String]) -> String {
-    let is_visible = |name: &&String| name.rsplit_once('-').is_some_and(|(topic, _)| visit.may_see(On::Topic(topic)));
-    some(names.iter().filter(is_visible))
+/// Names some of the partitions that the user may see, and links to all of them.
+fn of_partitions(visit: &Visit, trouble: Trouble, names: &[String]) -> Notice {
+    let title = format!("{} {}", count(names.len(), "partition"), trouble.words());
+    let visible = names.iter().filter(|name| visit.may_see(On::Topic(partitions::split(name).0)));
+    Notice::new(trouble.tone(), &title).says(&some(visible)).link(trouble.link())
 }
 
 /// These do not count as unhealthy.
@@ -158,22 +194,27 @@ fn remarks(health: &Health) -> impl Iterator<Item = Notice> {
         .flatten()
 }
 
-fn summary(visit: &Visit, nodes: Option<&Nodes>, health: Option<&Health>, figures: &Latest<Sheet>) -> Html {
+fn summary(visit: &Visit, nodes: Option<&Nodes>, health: &Latest<Health>, figures: &Latest<Sheet>) -> Html {
     let visible = topics::visible(visit, false);
     let nodes = nodes.map_or_else(Cell::unknown, |nodes| {
         let note = if nodes.down.is_empty() { "all up".to_owned() } else { format!("{} down", nodes.down.len()) };
-        Cell::count(nodes.count).note(note).linked(Some("nodes".to_owned()))
+        Cell::count(Figure::count(nodes.count)).note(note).linked(Some("nodes".to_owned()))
     });
-    let controller = health.map_or_else(Cell::none, |health| {
-        health.controller.map_or_else(|| Cell::text("None"), |node| Cell::text(format!("Node {node}")))
-    });
-    let sizes = visible.iter().filter_map(|topic| figures.row(&[&topic.name]).get("topic_size_bytes"));
+    let controller = match &health.value {
+        Some(health) => health.controller.map_or_else(|| Cell::text("None"), |node| Cell::text(format!("Node {node}"))),
+        None if health.is_pending() => Cell::none(),
+        None => Cell::unknown(),
+    };
+    let of_visible = |figure: Figure| figure.with_hidden(!visit.sees_all_topics());
+    let partitions: usize = visible.iter().map(|topic| topic.partitions.len()).sum();
+    let sizes = visible.iter().map(|topic| figures.row(&[&topic.name]).figure("topic_size_bytes"));
+    let stored = Figure::sum(sizes.chain([Figure::Known(0.0)]));
     facts([
         ("Nodes", nodes),
         ("Controller", controller),
-        ("Topics", Cell::count(visible.len()).linked(Some("topics".to_owned()))),
-        ("Partitions", Cell::count(visible.iter().map(|topic| topic.partitions.len()).sum::<usize>())),
-        ("Stored", topics::size(figures, figures.value.as_ref().map(|_| sizes.sum())).note("in all replicas")),
+        ("Topics", Cell::count(of_visible(Figure::count(visible.len()))).linked(Some("topics".to_owned()))),
+        ("Partitions", Cell::count(of_visible(Figure::count(partitions)))),
+        ("Stored", topics::size(figures, of_visible(stored)).note("in all replicas")),
     ])
 }
 
@@ -204,12 +245,13 @@ fn busiest(visit: &Visit, figures: &Latest<Sheet>) -> Html {
     let rows: Vec<_> = visible.iter().map(|topic| (&*topic.name, figures.row(&[&topic.name]))).collect();
     Table::new("Busiest topics", &rows)
         .text("Topic", |(name, _)| topics::cell(visit, name))
-        .number("In", |(_, row)| Cell::byte_rate(row.get("topic_produced_bytes_total")))
-        .number("Out", |(_, row)| Cell::byte_rate(row.get("topic_fetched_bytes_total")))
+        .number("In", |(_, row)| Cell::byte_rate(row.figure("topic_produced_bytes_total")))
+        .number("Out", |(_, row)| Cell::byte_rate(row.figure("topic_fetched_bytes_total")))
         .sorted("-in")
         .top(TOP_ROWS)
         .link(topics::may_create(visit).then(|| Link::new("Create topic", "create-topic")).filter(|_| rows.is_empty()))
         .empty("No topics yet", "Create one here, or with `thalweg topic create greetings`.")
+        .filtered(!visit.sees_all_topics())
         .html(visit)
 }
 
@@ -226,6 +268,7 @@ fn lagging(visit: &Visit, figures: &Latest<Sheet>) -> Html {
             if figures.value.is_some() { "No group lags" } else { "Measuring…" },
             "Groups whose commits fall behind appear here.",
         )
+        .filtered(!visit.sees_all(On::Group))
         .whole(figures.is_whole() || figures.is_pending())
         .html(visit)
 }

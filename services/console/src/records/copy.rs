@@ -4,9 +4,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use thalweg_model::security::acl::Operation;
-use thalweg_text::files::Record;
-use thalweg_text::time::format_ms;
+use thalweg_text::files::intake::{Admitted, Intake};
+use thalweg_text::files::{Flaw, Record};
 
 use super::lens::{Fate, Seen};
 use super::query::Query;
@@ -14,6 +13,7 @@ use super::record;
 use super::sift::View;
 use super::source::Source;
 use super::sweep::Sweep;
+use super::target::Target;
 use super::write::{Writer, back, take_transfer, write_one};
 use crate::http::Reply;
 use crate::limits::COPIED_BYTES_MAX;
@@ -21,17 +21,14 @@ use crate::pages::topics;
 use crate::problem::{Problem, Result};
 use crate::ui::format::count;
 use crate::ui::{Command, Done, Field, Form, Plan};
-use crate::visit::{On, Visit};
+use crate::visit::Visit;
 
 /// For counting the records of a copy.
 const COUNT_TIME_MAX: Duration = Duration::from_secs(20);
 const MASKED: &str = "Some fields of this topic are masked, and a copy would show them.";
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Stored {
-    Whole,
-    OnlyFate,
-}
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Stored;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Copied {
@@ -46,17 +43,51 @@ impl View for Stored {
 
     fn make(&self, seen: &Seen<'_>) -> Copied {
         let owned = |bytes: Option<&[u8]>| bytes.map(<[u8]>::to_vec);
-        let stored = if *self == Self::Whole { seen.stored() } else { None };
-        let record = stored.map(|stored| Record {
+        let record = seen.stored().map(|stored| Record {
             key: owned(stored.key),
             value: owned(stored.value),
             headers: stored.headers().map(|(name, value)| (name.to_vec(), owned(value))).collect(),
             partition: Some(seen.partition),
+            topic_partitions: Some(seen.look().partitions),
             timestamp: Some(seen.timestamp_ms),
             ..Record::default()
         });
         Copied { fate: seen.fate, record }
     }
+}
+
+/// The target's verdict on each record.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Trial {
+    intake: Intake,
+    now_ms: i64,
+}
+
+impl View for Trial {
+    const NAME: &'static str = "trial of a copy";
+    /// `None` for a record that is not copied.
+    type Item = Option<Result<Admitted, Flaw>>;
+
+    fn make(&self, seen: &Seen<'_>) -> Self::Item {
+        let mut record = Stored.make(seen).committed()?;
+        let place =
+            || format!("Nothing was written. The record at offset {} of partition {}", seen.offset(), seen.partition);
+        Some(self.intake.admit(&mut record, self.now_ms).map_err(|flaw| flaw.context(place())))
+    }
+}
+
+impl Copied {
+    fn committed(self) -> Option<Record> {
+        if self.fate == Fate::Committed { self.record } else { None }
+    }
+}
+
+/// The records that a copy will write.
+#[derive(Default)]
+struct Counted {
+    ranges: Vec<Range<i64>>,
+    records: u64,
+    expired: u64,
 }
 
 /// The query selects the records, as in the list.
@@ -65,91 +96,90 @@ pub(crate) async fn copy(visit: &Visit) -> Result<Reply> {
     let name = &*topic.name;
     let plan = async {
         let (target_name, place) = (visit.form.required("to")?, take_transfer(visit)?);
-        let keeps_partitions = visit.topic(target_name)?.partitions.len() >= topic.partitions.len();
-        visit.require(Operation::Write, On::Topic(target_name))?;
+        let target = Target::look_up(visit, target_name).await?;
         let query = Query::parse(&visit.query, visit.review.now_ms())?;
-        let (records, ranges) = count_copied(visit, name, &query).await?;
-        let command = query.command(name).pipe(Command::new("produce").operand(target_name).flag("--json-lines", true));
+        let trial = Trial { intake: target.intake.clone(), now_ms: visit.review.now_ms() };
+        let Counted { ranges, records, expired } = try_copy(visit, name, &query, trial.clone()).await?;
+
+        let produce = Command::new("produce").operand(target_name).flag("--json-lines", true);
+        let command = query.command(name).pipe(target.command(produce, expired));
         let apply = async move {
             let _place = place;
-            let mut sweep = Sweep::within(Source::open(visit, name, &query).await?, ranges, Stored::Whole)?;
+            let sweep = Sweep::within(Source::open(visit, name, &query).await?, ranges, Stored)?;
             let mut writer = Writer::new(visit, target_name);
-            while let Some(records) = sweep.next().await.map_err(|problem| writer.interrupted(problem))? {
-                let committed = records
-                    .into_iter()
-                    .filter(|copied| copied.fate == Fate::Committed)
-                    .filter_map(|copied| copied.record);
-                let placed = committed
-                    .map(|record| if keeps_partitions { record } else { Record { partition: None, ..record } });
-                writer.write(&placed.collect::<Vec<_>>()).await?;
-            }
-            Ok(Done::new(format!("Copied {} to `{target_name}`.", count(writer.written, "record")))
-                .then(topics::landing(visit, target_name)))
+            write_all(sweep, &trial, &mut writer).await.map_err(|problem| writer.interrupted(problem))?;
+            let done = Done::new(format!("Copied {} to `{target_name}`.", count(writer.written, "record")));
+            Ok(done.then(topics::landing(visit, target_name)))
         };
-        Ok(Plan::new(command, apply)
-            .effect(format!(
-                "This writes {} of `{name}` to `{target_name}`, with their keys, headers and timestamps.",
-                count(records, "record")
-            ))
-            .effect(if keeps_partitions {
-                "Each keeps its partition."
-            } else {
-                "That topic has fewer partitions, so the keys choose them. The command would refuse."
-            })
+
+        let records = count(records, "record");
+        let filter = visit.query.get("q");
+        let plan = Plan::new(command, apply)
+            .effect(format!("This writes {records} of `{name}` to `{target_name}`, with their keys and headers."));
+        Ok(target
+            .describe(plan, Some(topic.partitions.len()), expired)
             .effects(
-                visit
-                    .query
-                    .get("q")
-                    .map(|text| format!("Only those that match `{text}` are copied. The command has no filter.")),
+                filter.map(|text| format!("Only those that match `{text}` are copied. The command has no filter.")),
             )
             .effect("Records of aborted transactions are left out."))
     };
     Form::new("Copy records", "Copy", back(name))
         .field(Field::text("to", "To the topic").required())
+        .fields(Target::fields())
         .run(visit, plan)
         .await
 }
 
-/// Reads the range once, so that a copy that is too large fails before it writes. Returns the count and the range.
-async fn count_copied(visit: &Visit, topic: &str, query: &Query) -> Result<(usize, Vec<Range<i64>>)> {
+/// Reads the range once, so that a copy that is too large, or that the target would refuse, fails before it writes.
+async fn try_copy(visit: &Visit, topic: &str, query: &Query, trial: Trial) -> Result<Counted> {
     let began = Instant::now();
     let source = Source::open(visit, topic, query).await?;
     if source.has_masks() {
         return Err(Problem::forbidden(MASKED));
     }
-    let mut sweep = Sweep::new(source, query.start, Stored::OnlyFate).await?;
+    let mut sweep = Sweep::new(source, query.start, trial).await?;
     visit.review.hold(sweep.unread.iter_mut().map(|range| &mut range.end).collect());
 
-    let (ranges, mut records) = (sweep.unread.clone(), 0);
-    while let Some(found) = sweep.next().await? {
-        records += found.into_iter().filter(|copied| copied.fate == Fate::Committed).count();
+    let mut counted = Counted { ranges: sweep.unread.clone(), ..Counted::default() };
+    while let Some(verdicts) = sweep.next().await? {
+        for verdict in verdicts.into_iter().flatten() {
+            counted.records += 1;
+            counted.expired += u64::from(verdict? == Admitted::Expired);
+        }
         if sweep.bytes > COPIED_BYTES_MAX || began.elapsed() > COUNT_TIME_MAX {
             return Err(Problem::invalid("The range is too large for the console: it copies from at most 1 GiB, read within 20 seconds.")
                 .hint("Choose a later start or fewer partitions, or pipe `thalweg consume --json` into `thalweg produce --json-lines`."));
         }
     }
-    Ok((records, ranges))
+    Ok(counted)
+}
+
+async fn write_all(mut sweep: Sweep<Stored>, trial: &Trial, writer: &mut Writer<'_>) -> Result<()> {
+    while let Some(found) = sweep.next().await? {
+        let mut records: Vec<Record> = found.into_iter().filter_map(Copied::committed).collect();
+        for record in &mut records {
+            trial.intake.admit(record, trial.now_ms)?;
+        }
+        writer.write(&records).await?;
+    }
+    Ok(())
 }
 
 /// The record that the path names, as a new one: from a dead-letter topic, for example.
 pub(crate) async fn send_again(visit: &Visit) -> Result<Reply> {
     let name = visit.name();
-    visit.topic(name)?;
+    let topic = visit.topic(name)?;
     let plan = async {
         let target = visit.form.required("to")?;
-        visit.topic(target)?;
-        visit.require(Operation::Write, On::Topic(target))?;
-        let (partition, offset, Copied { fate, record }) = record::read(visit, Stored::Whole).await?;
+        let rules = Target::look_up(visit, target).await?;
+        let (partition, offset, Copied { fate, record }) = record::read(visit, Stored).await?;
         let stored = record.ok_or_else(|| Problem::forbidden(MASKED))?;
         // After a recovery, the offset can have another record.
         visit.review.depends_on(&stored);
 
-        let record = Record { timestamp: None, partition: (target == name).then_some(partition), ..stored };
-        let place = if target == name {
-            "It keeps its partition."
-        } else {
-            "Its key chooses the partition. The command would keep it."
-        };
+        let record = rules.admit_one(visit, Record { timestamp: None, ..stored })?;
+        let keeps_partition = rules.intake.keeps_partitions_of(Some(topic.partitions.len()));
+        let place = if keeps_partition { "It keeps its partition." } else { "Its key chooses the partition." };
         let is_tombstone = record.value.is_none();
         let command = Command::new("consume")
             .operand(name)
@@ -157,12 +187,7 @@ pub(crate) async fn send_again(visit: &Visit) -> Result<Reply> {
             .option("--from", [offset])
             .option("-n", [1])
             .flag("--json", true)
-            .pipe(
-                Command::new("produce")
-                    .operand(target)
-                    .flag("--json-lines", true)
-                    .option("--timestamp", [format_ms(visit.review.now_ms())]),
-            );
+            .pipe(Command::new("produce").operand(target).flag("--json-lines", true).option("--timestamp", ["now"]));
         Ok(Plan::new(command, write_one(visit, target, record))
             .effect(format!("The record at offset {offset} of `{name}-{partition}` is written to `{target}`, with the present time. It cannot be taken back."))
             .effect(place)

@@ -6,23 +6,19 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thalweg_schema::Origin;
 use thalweg_schema::wire::{KEY_HEADER, VALUE_HEADER};
-use thalweg_text::encoding::{base64, from_base64};
 use thalweg_text::escape::printable_json;
 use thalweg_text::json_line::{self, Header, Payload};
-use thalweg_text::time::format_ms;
 
-use super::lens::{Decoding, Fate, Part, Seen, as_text};
+use super::lens::{Decoding, Fate, Part, Seen};
 use super::query::{Appearance, Query};
 use super::sift::View;
 use super::source::Source;
 use super::sweep::Sweep;
+use super::table;
 use crate::http::Reply;
 use crate::limits::DECODED_ROOM;
 use crate::problem::{Problem, Result};
 use crate::visit::Visit;
-
-pub(super) const CSV_HEADINGS: [&str; 6] = ["partition", "offset", "timestamp", "key", "value", "headers"];
-const BINARY: &str = "base64:";
 
 pub(crate) async fn download(visit: &Visit) -> Result<Reply> {
     let (topic, kind, mut query) = (
@@ -52,7 +48,7 @@ pub(crate) async fn download(visit: &Visit) -> Result<Reply> {
     });
     // Excel needs the byte-order mark to read UTF-8.
     let (head, extension, media_type) = match is_csv {
-        true => (format!("\u{feff}{}\r\n", CSV_HEADINGS.join(",")), "csv", "text/csv; charset=utf-8"),
+        true => (format!("\u{feff}{}\r\n", table::HEADINGS.join(",")), "csv", "text/csv; charset=utf-8"),
         false => (String::new(), "jsonl", "application/jsonl"),
     };
     let chunks = futures::StreamExt::chain(futures::stream::iter([Ok(Bytes::from(head))]), chunks);
@@ -81,16 +77,17 @@ impl View for Lines {
                 || (name == VALUE_HEADER.as_bytes() && has_schema(record.value()))
         };
         let kept: Vec<_> = record.headers().filter(|(name, _)| *self == Self::Exact || !is_spent(name)).collect();
-        let headers = kept.iter().map(|(key, value)| Header { key, value: plain(value.as_deref()) }).collect();
+        let headers: Vec<_> = kept.iter().map(|(key, value)| Header { key, value: plain(value.as_deref()) }).collect();
 
+        let origins = || [record.key(), record.value()].map(|part| origin(part, record.stored().is_none()));
         match (self, record.stored()) {
-            (Self::Csv, _) => csv_row(record, headers),
+            (Self::Csv, _) => table::row(record, &headers, origins()),
             (Self::Exact, Some(stored)) => {
                 let side = |bytes| json_line::Side { payload: plain(bytes), decoding: None };
                 line(record, side(stored.key), side(stored.value), headers)
             }
-            (_, stored) => {
-                let [of_key, of_value] = [record.key(), record.value()].map(|part| origin(part, stored.is_none()));
+            _ => {
+                let [of_key, of_value] = origins();
                 line(
                     record,
                     decoded(record.key(), of_key.as_ref()),
@@ -137,65 +134,7 @@ fn line(record: &Seen<'_>, key: json_line::Side<'_>, value: json_line::Side<'_>,
         key,
         value,
         headers,
+        topic_partitions: Some(record.look().partitions),
     };
     printable_json(&line.to_line().expect("decoded values are JSON")) + "\n"
-}
-
-fn csv_row(record: &Seen<'_>, headers: Vec<Header<'_>>) -> String {
-    let time = if record.timestamp_ms < 0 { String::new() } else { format_ms(record.timestamp_ms) };
-    let [key, value] = [record.key(), record.value()].map(|part| match part {
-        Part::Hidden => "masked".to_owned(),
-        Part::Decoded { by: Decoding::Convention { bytes, .. }, .. } => cell(Some(bytes)),
-        _ => cell(part.text().as_deref()),
-    });
-    let headers = if headers.is_empty() { None } else { serde_json::to_vec(&headers).ok() };
-    format!("{},{},{time},{key},{value},{}\r\n", record.partition, record.offset(), cell(headers.as_deref()))
-}
-
-/// Null is an empty cell. A `'` goes before text that a spreadsheet would run or change, and before text that
-/// [`uncell`] would otherwise mistake.
-fn cell(bytes: Option<&[u8]>) -> String {
-    let Some(bytes) = bytes else { return String::new() };
-    let Some(text) = as_text(bytes) else { return format!("{BINARY}{}", base64(bytes)) };
-    let is_safe =
-        text.starts_with(|first: char| first.is_alphabetic() || "{[".contains(first)) && !text.starts_with(BINARY);
-    format!("\"{}{}\"", if is_safe { "" } else { "'" }, text.replace('"', "\"\""))
-}
-
-/// The inverse of [`cell`], after the quotes are gone.
-pub(super) fn uncell(text: &str) -> Option<Vec<u8>> {
-    let binary = text.strip_prefix(BINARY).and_then(|encoded| from_base64(encoded.as_bytes()));
-    binary.or_else(|| (!text.is_empty()).then(|| text.strip_prefix('\'').unwrap_or(text).into()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{cell, uncell};
-
-    #[test]
-    fn no_cell_is_a_formula_and_every_cell_comes_back() {
-        let texts = [
-            "=1+1",
-            "+1",
-            "-1",
-            "@a",
-            "\t=1",
-            " =1",
-            "\u{ff1d}1",
-            "007",
-            "'",
-            "",
-            "base64:YQ==",
-            "a,\"b\"\n",
-            "{}",
-            "\0",
-        ];
-        for bytes in texts.map(|text| Some(text.as_bytes())).into_iter().chain([None, Some(&b"\xff"[..])]) {
-            let quoted = cell(bytes);
-            let text =
-                quoted.strip_prefix('"').and_then(|it| it.strip_suffix('"')).unwrap_or(&quoted).replace("\"\"", "\"");
-            assert!(text.chars().next().is_none_or(|first| "'{ab".contains(first)), "{text}");
-            assert_eq!(uncell(&text).as_deref(), bytes);
-        }
-    }
 }

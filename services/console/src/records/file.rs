@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 use thalweg_decoder::{Job, Shelf};
 use thalweg_schema::wire::{SchemaKey, Side};
 use thalweg_schema::{Conversions, Origin};
+use thalweg_text::files::intake::{Admitted, Intake};
 use thalweg_text::files::unicode::{self, Content};
 use thalweg_text::files::{self, Flaw, Numbered, Options, Record, Written, csv, json};
 
-use super::download::{CSV_HEADINGS, uncell};
 use super::encode::Encoders;
 use super::masks::MASK;
+use super::table;
 use crate::limits::{BODY_BYTES_MAX, UPLOADED_RECORDS_MAX};
-use crate::ui::format::count;
 
 pub(super) const EXACT_COPY: &str = "A download in JSON lines, not decoded, gives an exact copy.";
 pub(super) const PREVIEWED: usize = 5;
@@ -29,7 +29,9 @@ pub(super) struct ReadFile {
     pub(super) skip_lines: usize,
     /// One for the values, and those that the lines name for their keys.
     pub(super) encoders: Encoders,
-    pub(super) partitions: usize,
+    /// Decoded keys and values may stay JSON, if no schema is named for them.
+    pub(super) accepts_json: bool,
+    pub(super) intake: Intake,
     pub(super) now_ms: i64,
 }
 
@@ -38,6 +40,10 @@ pub(super) struct Contents {
     pub(super) records: Vec<Record>,
     /// The keys and values of the first ones, before they are encoded.
     pub(super) previews: Vec<[Option<String>; 2]>,
+    /// The number of partitions of the topic that the first record was read from.
+    pub(super) topic_partitions: Option<usize>,
+    /// The records that are older than the topic's retention.
+    pub(super) expired: u64,
     /// The file is a download in CSV, which the command reads as a table.
     pub(super) is_own_table: bool,
     /// The ways in which the records will differ from those that the file was made of.
@@ -78,20 +84,18 @@ impl Job for ReadFile {
         }
 
         let (head, rows) = csv::table(text, true, &options)?;
-        let is_own_table = head.headings == CSV_HEADINGS;
+        let is_own_table = table::is_download(&head.headings);
         let record = |cells| {
             if !is_own_table {
                 return csv::record(&head, cells, &options);
             }
-            // The table names no branch of a union, and none must be guessed.
-            let value_schema = of_values.map(|encoder| Origin::of(encoder.key).to_string());
-            Ok(Record { written: Written::AsLine { key_schema: None, value_schema }, ..own_row(cells, self.now_ms)? })
+            // Without an origin, the row names no branch of a union, and none must be guessed.
+            table::record(cells, of_values.map(|encoder| Origin::of(encoder.key).to_string()), self.now_ms)
         };
         let mut contents = self.collect("Row", &mut rows.map(|(number, row)| (number, row.and_then(record))), shelf)?;
-        if is_own_table && of_values.is_some() {
-            contents
-                .differences
-                .insert("keys become text, and all values get one type, because CSV names no schemas".to_owned());
+        if is_own_table && head.headings.len() < table::HEADINGS.len() {
+            let difference = "decoded keys stay JSON text, because the table has no columns for schemas";
+            contents.differences.insert(difference.to_owned());
         }
         Ok(Contents { is_own_table, ..contents })
     }
@@ -110,11 +114,6 @@ impl ReadFile {
         for (number, record) in records {
             let located = |flaw: Flaw| flaw.context(format_args!("Nothing was written. {unit} {number}"));
             let mut record = record.map_err(located)?;
-            if record.partition.is_some_and(|index| index.unsigned_abs() as usize >= self.partitions) {
-                return Err(
-                    located(Flaw::new(format!("the topic has only {}", count(self.partitions, "partition")))).into()
-                );
-            }
             if contents.previews.len() < PREVIEWED {
                 let start = |bytes: &Vec<u8>| format!("{:.300}", String::from_utf8_lossy(bytes));
                 contents.previews.push([record.key.as_ref().map(start), record.value.as_ref().map(start)]);
@@ -126,6 +125,12 @@ impl ReadFile {
                     other => other,
                 },
             )?;
+
+            if contents.records.is_empty() {
+                contents.topic_partitions = record.topic_partitions;
+            }
+            let admitted = self.intake.admit(&mut record, self.now_ms).map_err(located)?;
+            contents.expired += u64::from(admitted == Admitted::Expired);
 
             bytes += record.size_bytes() as usize + 64 * record.headers.len();
             contents.records.push(record);
@@ -148,6 +153,12 @@ impl ReadFile {
         differences: &mut BTreeSet<String>,
     ) -> Result<(), Unread> {
         if record.written == Written::AsJsonOnly {
+            if !self.accepts_json {
+                let flaw = Flaw::new("it was decoded with a schema, and would be written as JSON text");
+                return Err(flaw
+                    .hint(format!("Name the schema of the value, or accept JSON text. {EXACT_COPY}"))
+                    .into());
+            }
             differences.insert("decoded keys and values lose their schemas, and become JSON text".to_owned());
         }
         if record.value.as_deref().is_some_and(|value| String::from_utf8_lossy(value).contains(MASK)) {
@@ -175,27 +186,4 @@ impl ReadFile {
         differences.extend(remark.map_err(|problem| Flaw::new(problem.to_string()).hint(EXACT_COPY))?);
         Ok(())
     }
-}
-
-/// A row of a download.
-fn own_row(cells: Vec<String>, now_ms: i64) -> Result<Record, Flaw> {
-    let flaw = |problem: &str| Flaw { problem: problem.to_owned(), hint: None };
-    let [partition, _, time, key, value, headers] =
-        <[String; 6]>::try_from(cells).map_err(|_| flaw("it does not have six cells"))?;
-    let headers = format!(r#"{{"headers":{}}}"#, if headers.is_empty() { "null" } else { &headers });
-    let headers = json::records(headers.as_bytes(), &Options::default()).next().map(|(_, read)| read).transpose()?;
-    let given = |text: &str| Some(text.trim().to_owned()).filter(|text| !text.is_empty());
-    Ok(Record {
-        key: uncell(&key),
-        value: uncell(&value),
-        headers: headers.unwrap_or_default().headers,
-        partition: given(&partition)
-            .map(|it| it.parse::<u16>().map(i32::from))
-            .transpose()
-            .map_err(|_| flaw("its partition is no number"))?,
-        timestamp: given(&time)
-            .map(|it| thalweg_text::time::parse(&it, now_ms).ok_or_else(|| flaw("its timestamp is no time")))
-            .transpose()?,
-        ..Record::default()
-    })
 }

@@ -6,6 +6,7 @@ use thalweg_protocol::records::{BatchBuilder, BatchView, RecordRefs};
 use thalweg_schema::Format;
 use thalweg_schema::json::Json;
 use thalweg_schema::wire::{SchemaKey, Side};
+use thalweg_text::files::intake::Intake;
 
 use super::catalog::Catalog;
 use super::download::Lines;
@@ -40,7 +41,7 @@ pub(super) fn with_record<T>(
     let batch = BatchView::first(&bytes).expect("a whole batch");
     let record = RecordRefs::new(&batch.header, batch.body()).flatten().next().expect("a whole record");
 
-    let of_topic = Look { topic: "t".to_owned(), masks, appearance: Appearance::Decoded };
+    let of_topic = Look { topic: "t".to_owned(), partitions: 4, masks, appearance: Appearance::Decoded };
     look(&Seen::new(
         &Lens::new(&of_topic, &Catalog::default(), &Shelf::default()),
         3,
@@ -96,6 +97,7 @@ pub fn forms(data: &[u8]) {
             form.number::<i64>(name),
             form.time_ms(name, now_ms),
             form.pairs(name),
+            form.scopes(name),
             thalweg_admin::scope::parse(value),
         );
         let _ = (super::cursor::decode(value), Command::new("c").operand(value).to_string());
@@ -124,7 +126,8 @@ pub fn forms(data: &[u8]) {
         key_field: form.get("key-field").map(str::to_owned),
         skip_lines: form.number("skip-lines").ok().flatten().unwrap_or(0),
         encoders: Encoders { all: form.get("schema").map(encoder).into_iter().collect(), sources: Vec::new() },
-        partitions: 2,
+        accepts_json: form.get("as-json").is_some(),
+        intake: Intake { partitions: 2, ..Intake::default() },
         now_ms,
     };
     let _ = job.run(file, &shelf);

@@ -21,6 +21,8 @@ use crate::limits::{DECODED_BYTES_MAX, DECODED_ROOM};
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Look {
     pub(super) topic: String,
+    /// All of the topic's, also those that are not selected.
+    pub(super) partitions: usize,
     pub(super) masks: Masks,
     pub(super) appearance: Appearance,
 }

@@ -8,7 +8,7 @@ use askama::Template;
 use thalweg_model::security::acl::Operation;
 
 use super::cursor;
-use super::filter::Field;
+use super::filter::{Field, Search};
 use super::lens::Fate;
 use super::masks::Masks;
 use super::merge::{self, Bounds, Step};
@@ -119,7 +119,6 @@ fn columns(visit: &Visit) -> impl Iterator<Item = &str> {
 async fn search(visit: &Visit, topic: &str) -> Result<Html> {
     let began = Instant::now();
     let query = Query::parse(&visit.query, crate::now_ms())?;
-    let has_filter = query.search.is_some();
     let start = query.start;
     let view = Rows { columns: columns(visit).map(Field::parse).collect::<Result<_>>()? };
     if view.columns.len() > COLUMNS_MAX {
@@ -130,6 +129,11 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
     let positions = visit.query.get("cursor").map(|text| cursor::decode(text).ok_or_else(damaged)).transpose()?;
     let source = Source::open(visit, topic, &query).await?;
     let whole = start.ranges(&source).await?;
+    let id = source.topic.id.simple().to_string();
+    let is_replaced = visit.query.get("id").is_some_and(|earlier| earlier != id);
+    let was_replaced = is_replaced || visit.query.get("replaced").is_some();
+    // The positions belong to the deleted topic.
+    let positions = if is_replaced { Some(Vec::new()) } else { positions };
     let position = |lane: usize| positions.as_ref().and_then(|positions| *positions.get(lane)?);
     let ranges: Vec<_> = whole.iter().enumerate().map(|(lane, range)| rest(range, position(lane), start)).collect();
     let is_script = visit.query.get("step").is_some();
@@ -156,17 +160,31 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
         Start::Newest => Some(unread.end),
         _ => Some(unread.start),
     });
-    let next = selection(&visit.query).with(&[("cursor", &cursor::encode(next))]).at(&visit.path);
-    let mut list = List::of(visit, step, &whole, bounds.matches, has_filter);
+    let state = [("cursor", &*cursor::encode(next)), ("id", &id), ("replaced", if was_replaced { "1" } else { "" })];
+    let next = selection(&visit.query).with(&state).at(&visit.path);
+    let mut list = List::of(visit, step, &whole, bounds.matches, query.search.as_ref());
     if start == Start::Live {
         (list.state, list.status) = ("live", "Waiting for records".to_owned());
         list.skipped *= i64::from(positions.is_some());
         list.empty = ("Nothing yet", "Records appear here as they arrive.");
     }
     list.next = (list.state != "finished").then_some(next);
-    list.notices
-        .extend(source.has_masks().then(|| Notice::new(Tone::Plain, "Some fields of this topic are masked.").html()));
+    let masks = source.has_masks().then(|| Notice::new(Tone::Plain, "Some fields of this topic are masked."));
+    let replacement = was_replaced.then(|| {
+        Notice::new(Tone::Warn, "The topic was deleted and created again.")
+            .says("The list goes on with all records of the new topic. Its earlier rows are of the old one.")
+    });
+    let comparison = query.search.as_ref().and_then(|search| taken_as_text(visit, search));
+    list.notices.extend([replacement, comparison, masks].iter().flatten().map(Notice::html));
     Ok(Html::of(&list))
+}
+
+fn taken_as_text(visit: &Visit, search: &Search) -> Option<Notice> {
+    let comparison = search.as_comparison()?;
+    let href = selection(&visit.query).with(&[("q", &comparison)]).at(&visit.path);
+    let notice =
+        Notice::new(Tone::Warn, "This was searched for as text.").says("A comparison begins with `key` or `value`.");
+    Some(notice.link(Link::new(&format!("Search for {comparison}"), href)))
 }
 
 fn offsets_in(ranges: &[Range<i64>]) -> i64 {
@@ -183,7 +201,8 @@ fn rest(range: &Range<i64>, position: Option<i64>, start: Start) -> Range<i64> {
 }
 
 impl<'a> List<'a> {
-    fn of(visit: &'a Visit, step: Step<Row>, whole: &[Range<i64>], wanted: usize, has_filter: bool) -> Self {
+    fn of(visit: &'a Visit, step: Step<Row>, whole: &[Range<i64>], wanted: usize, search: Option<&Search>) -> Self {
+        let has_filter = search.is_some();
         let all = offsets_in(whole);
         let unread = offsets_in(&step.unread);
         let percent = if step.is_finished { 100 } else { (100.0 * (all - unread) as f64 / all.max(1) as f64) as u32 };
@@ -226,6 +245,9 @@ impl<'a> List<'a> {
                     ("No records from there on", "Choose an earlier offset or time.")
                 }
                 (_, 0) => ("No records yet", "Choose Produce, or point a producer at this topic."),
+                _ if search.is_some_and(Search::is_text) => {
+                    ("No record has this text", "Searches tell upper from lower case.")
+                }
                 (true, _) => ("No record matches", "Searches tell upper from lower case."),
                 (false, _) => ("No records here", "Compaction may have removed them."),
             },

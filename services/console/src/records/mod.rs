@@ -28,6 +28,8 @@ mod row;
 mod sift;
 mod source;
 mod sweep;
+mod table;
+mod target;
 mod upload;
 mod write;
 
@@ -47,6 +49,7 @@ pub const JOBS: &[Handler] = &[
     Handler::of::<Sift<record::Whole>>(),
     Handler::of::<Sift<download::Lines>>(),
     Handler::of::<Sift<copy::Stored>>(),
+    Handler::of::<Sift<copy::Trial>>(),
     Handler::of::<encode::EncodeRecord>(),
     Handler::of::<encode::Sample>(),
     Handler::of::<file::ReadFile>(),

@@ -54,12 +54,9 @@ impl Query {
             "time" => Start::Time(params.time_ms("at", now_ms)?),
             other => return Err(Problem::invalid(format!("`{other}` is no place to start from."))),
         };
-        let listed = params.get("partition").unwrap_or_default().split([',', ' ']).filter(|index| !index.is_empty());
-        let partitions =
-            listed.map(|index| index.parse().map_err(|_| Problem::invalid(format!("`{index}` is no partition."))));
         Ok(Self {
             start,
-            partitions: partitions.collect::<Result<_>>()?,
+            partitions: params.partitions("partition")?,
             search: params.get("q").map(|text| Search::new(text, now_ms)).transpose()?,
             appearance: match params.get("format") {
                 Some("protobuf") => Appearance::Protobuf,

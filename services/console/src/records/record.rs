@@ -223,7 +223,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
 }
 
 pub(crate) async fn download_value(visit: &Visit) -> Result<Reply> {
-    let (partition, offset, stored) = read(visit, Stored::Whole).await?;
+    let (partition, offset, stored) = read(visit, Stored).await?;
     let masked = || Problem::forbidden("Some fields of this topic are masked, so its bytes are not shown.");
     let value = Bytes::from(stored.record.ok_or_else(masked)?.value.unwrap_or_default());
     let name = format!("{}-{partition}-{offset}.bin", visit.name());

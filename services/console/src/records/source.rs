@@ -27,7 +27,7 @@ use crate::Console;
 use crate::clients::Purpose;
 use crate::limits::{FETCH_BYTES, FETCH_PLACE_BYTES, FETCH_PLACES};
 use crate::login::Pass;
-use crate::problem::Result;
+use crate::problem::{Problem, Result};
 use crate::visit::{On, Visit};
 
 const ELECTION_WAIT: Duration = Duration::from_millis(500);
@@ -79,6 +79,7 @@ impl Source {
         let mut client = console.clients.of(&console.broker, &visit.caller, Purpose::Records);
         let mut topic = client.topic(name).await?;
         thalweg_admin::scope::check_partitions(&topic, &query.partitions)?;
+        let partitions = topic.partitions.len();
         topic.partitions.retain(|it| query.partitions.is_empty() || query.partitions.contains(&it.index));
         let starts = client.offsets(&topic, Moment::Earliest).await?;
         let stables = client.offsets(&topic, Moment::Latest { read_committed: true }).await?;
@@ -99,7 +100,8 @@ impl Source {
                 failure,
             }
         });
-        let look = Look { topic: name.to_owned(), masks: Masks::of(visit, name), appearance: query.appearance };
+        let look =
+            Look { topic: name.to_owned(), partitions, masks: Masks::of(visit, name), appearance: query.appearance };
         let batch_bytes_max =
             known.configs.get("max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(0_usize);
         let places = (batch_bytes_max.div_ceil(FETCH_PLACE_BYTES) as u32).clamp(1, FETCH_PLACES);
@@ -119,6 +121,15 @@ impl Source {
 
     pub(super) fn has_masks(&self) -> bool {
         !self.look.masks.is_empty()
+    }
+
+    /// Fetches name the topic, so they would go on in its successor.
+    pub(super) fn check_same_topic(&self) -> Result<()> {
+        let name = &self.topic.name;
+        match self.console.broker.host().image().topic(name) {
+            Some(topic) if topic.id == self.topic.id => Ok(()),
+            _ => Err(Problem::missing(format!("Topic `{name}` was deleted meanwhile."))),
+        }
     }
 
     /// After a failure. The leaders stay as they are if the metadata cannot be had.

@@ -9,7 +9,8 @@ use super::source::{Fetch as _, Source, Want};
 use crate::limits::FETCH_BYTES;
 use crate::problem::{Problem, Result};
 
-const ATTEMPTS_MAX: usize = 5;
+/// They outlast an election.
+const ATTEMPTS_MAX: usize = 20;
 const DECISION_TIME_MAX: Duration = Duration::from_secs(3);
 const DECISION_INTERVAL: Duration = Duration::from_millis(100);
 /// Of one round. Each takes memory, however small its record is.
@@ -51,6 +52,7 @@ impl<V: View> Sweep<V> {
         for _ in 0..ATTEMPTS_MAX {
             match self.source.viewing(&self.view).round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
                 Some(Ok(read)) if read.next > unread.start => {
+                    self.source.check_same_topic()?;
                     (unread.start, self.bytes) = (read.next, self.bytes + read.bytes as u64);
                     return Ok(Some(read.matches.into_iter().map(|found| found.item).collect()));
                 }

@@ -6,6 +6,7 @@ use thalweg_text::files::Record;
 
 use super::encode::Encoders;
 use super::file::{Contents, EXACT_COPY, PREVIEWED, ReadFile, Unread};
+use super::target::Target;
 use super::write::{Writer, back, schema_fields, take_transfer, with_schemas};
 use crate::http::Reply;
 use crate::pages::topics;
@@ -32,7 +33,8 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
         let (kind, _) = KINDS.into_iter().find(|(kind, _)| form.get("kind") == Some(kind)).unwrap_or(KINDS[0]);
         let key_field = if kind == "json-lines" { None } else { form.get("key-field") };
         let encoders = Encoders::named(visit, &[Side::Value]).await?;
-        let skip_lines = form.number("skip-lines")?.filter(|lines| kind == "csv" && *lines > 0);
+        let skip_lines = if kind == "csv" { form.number("skip-lines")? } else { None };
+        let target = Target::look_up(visit, name).await?;
         let command = with_schemas(Command::new("produce").operand(name), &encoders)
             .option("-f", [form.get("file").unwrap_or("FILE")])
             .flag(&format!("--{kind}"), true)
@@ -43,10 +45,12 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
             key_field: key_field.map(str::to_owned),
             skip_lines: skip_lines.unwrap_or(0),
             encoders,
-            partitions: topic.partitions.len(),
+            accepts_json: form.get("as-json").is_some(),
+            intake: target.intake.clone(),
             now_ms: visit.review.now_ms(),
         };
-        let Contents { records, previews, is_own_table, differences } = read(visit, name, job).await?;
+        let Contents { records, previews, topic_partitions, expired, is_own_table, differences } =
+            read(visit, name, job).await?;
 
         let cell = |text: &Option<String>| text.as_ref().map_or_else(Cell::none, Cell::code);
         let table = Table::new("First records", &previews)
@@ -66,8 +70,9 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
         };
         let remark =
             "The file is a download, so each row is a whole record. The command would make a value of each row.";
-        Ok(Plan::new(command, apply)
-            .effect(effect)
+        let plan = Plan::new(target.command(command, expired), apply).effect(effect);
+        Ok(target
+            .describe(plan, topic_partitions, expired)
             .effects(is_own_table.then_some(remark))
             .effects(differences.iter().map(|difference| format!("The records change: {difference}.")))
             .effects((!differences.is_empty()).then_some(EXACT_COPY))
@@ -79,6 +84,8 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
         .field(Field::text("key-field", "Column or field of the key").hint("As `--key-field`. Empty for no keys."))
         .field(Field::number("skip-lines", "Lines above the headings").hint("As `--skip-lines`, for CSV with a title."))
         .fields(schema_fields(visit, name, &[Side::Value]).await)
+        .field(Field::check("as-json", "Without a schema, write decoded keys and values as JSON text"))
+        .fields(Target::fields())
         .run(visit, plan)
         .await
 }

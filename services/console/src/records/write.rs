@@ -15,6 +15,7 @@ use thalweg_text::files::Record;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::encode::{EncodeRecord, Encoders, Sample, field_of};
+use super::target::Target;
 use crate::http::Reply;
 use crate::limits::FETCH_BYTES;
 use crate::pages::{schemas, topics};
@@ -191,6 +192,8 @@ async fn plan_record<'a>(visit: &'a Visit, topic: &'a str, partitions: usize) ->
             .decode(EncodeRecord { encoders: encoders.all, record }, Bytes::new(), encoders.sources)
             .await??;
     }
+
+    let record = Target::look_up(visit, topic).await?.admit_one(visit, record)?;
 
     let effect = format!(
         "One record of {} is written to `{topic}`. It cannot be taken back.",

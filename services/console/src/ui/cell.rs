@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use askama::Template;
 
-use super::{Html, Tone, clipped, format};
+use super::{Figure, Html, Tone, clipped, format};
 use crate::limits::CELL_CHARACTERS_MAX;
 
 #[derive(Clone)]
@@ -62,16 +62,6 @@ impl Cell {
         Self { rank: None, ..Self::badge("Unknown", Tone::Warn) }
     }
 
-    /// Unless it is exact, the figure is only a lower bound.
-    #[must_use]
-    pub(crate) fn at_least_unless(self, is_exact: bool) -> Self {
-        match self.rank {
-            _ if is_exact => self,
-            Some(bound) if bound > 0.0 => Self { text: format!("≥ {}", self.text), ..self },
-            _ => Self::unknown(),
-        }
-    }
-
     pub(crate) fn code(text: impl Into<String>) -> Self {
         Self { is_code: true, ..Self::text(text) }
     }
@@ -85,9 +75,9 @@ impl Cell {
         Self { badge: Some(tone), rank: Some(f64::from(tone as u8)), ..Self::text(text) }
     }
 
-    pub(crate) fn count(number: impl TryInto<i64>) -> Self {
-        let number = number.try_into().unwrap_or(i64::MAX);
-        Self::measured(Some(number as f64), |_| format::number(number))
+    /// An offset that exists, whether it is known or not.
+    pub(crate) fn offset(offset: Option<i64>) -> Self {
+        if offset.is_some() { Self::id(offset) } else { Self::unknown() }
     }
 
     /// An id or an offset, without separators.
@@ -97,24 +87,24 @@ impl Cell {
             .map_or_else(Self::none, |it| Self { rank: Some(it as f64), ..Self::text(it.to_string()) })
     }
 
-    pub(crate) fn amount(amount: Option<f64>) -> Self {
+    pub(crate) fn count(amount: Figure) -> Self {
         Self::measured(amount, format::amount)
     }
 
-    pub(crate) fn bytes(size: Option<f64>) -> Self {
+    pub(crate) fn bytes(size: Figure) -> Self {
         Self::measured(size, |size| format::bytes(size as u64))
     }
 
-    pub(crate) fn byte_rate(rate: Option<f64>) -> Self {
+    pub(crate) fn byte_rate(rate: Figure) -> Self {
         Self::measured(rate, |rate| format!("{}/s", format::bytes(rate as u64)))
     }
 
-    pub(crate) fn seconds(seconds: Option<f64>) -> Self {
+    pub(crate) fn seconds(seconds: Figure) -> Self {
         Self::measured(seconds, format::duration)
     }
 
-    pub(crate) fn share(share: Option<f64>) -> Self {
-        Self { share, ..Self::measured(share, |share| format!("{:.0} %", share * 100.0)) }
+    pub(crate) fn share(share: Figure) -> Self {
+        Self { share: share.value(), ..Self::measured(share, |share| format!("{:.0} %", share * 100.0)) }
     }
 
     pub(crate) fn time(unix_ms: i64) -> Self {
@@ -141,12 +131,19 @@ impl Cell {
         Self { rank: Some(rank), ..self }
     }
 
-    fn measured(value: Option<f64>, text: impl FnOnce(f64) -> String) -> Self {
-        value.map_or_else(Self::none, |value| Self {
-            rank: Some(value),
-            is_faint: value == 0.0,
-            ..Self::text(text(value))
-        })
+    fn measured(figure: Figure, text: impl FnOnce(f64) -> String) -> Self {
+        let cell = match figure {
+            Figure::Known(value) => Self { is_faint: value == 0.0, ..Self::text(text(value)) },
+            Figure::AtLeast(bound) if bound > 0.0 => Self::text(format!("≥ {}", text(bound))),
+            Figure::AtLeast(_) | Figure::Unknown => return Self::unknown(),
+            Figure::Stale(value, age) => {
+                Self::badge(format!("{}, {} ago", text(value), format::duration(age.as_secs() as f64)), Tone::Warn)
+            }
+            Figure::Pending => Self { text: "…".to_owned(), ..Self::none() },
+            Figure::Forbidden => Self::badge("No right", Tone::Plain),
+            Figure::Absent => Self::none(),
+        };
+        Self { rank: figure.value(), ..cell }
     }
 
     /// `wanted` is in lower case.

@@ -241,7 +241,7 @@ impl Form {
         if !self.fields.is_empty() && step.is_none_or(|step| step == "edit") {
             return Ok(self.edit(visit, None));
         }
-        let mut plan = match plan.await {
+        let mut plan = match plan.await.and_then(|plan| self.check_all_used(&visit.form).map(|()| plan)) {
             Ok(plan) => plan,
             Err(problem) => return Ok(self.edit(visit, Some(&problem))),
         };
@@ -273,6 +273,20 @@ impl Form {
             }
             Err(problem) => self.review(visit, &plan, Some(&problem)),
         })
+    }
+
+    /// A plan that has not read what the visitor has typed would do something else than the visitor expects.
+    fn check_all_used(&self, form: &Params) -> Result<()> {
+        let mut typed =
+            self.fields.iter().filter(|field| matches!(field.kind, Kind::Input("text" | "number") | Kind::Area));
+        let is_ignored = |field: &&Field| {
+            !form.was_read(field.name) && form.get(field.name).is_some_and(|text| text != field.value.trim())
+        };
+        match typed.find(is_ignored) {
+            Some(field) => Err(Problem::invalid(format!("`{}` would have no effect with these choices.", field.label))
+                .hint("Empty that field, or choose what uses it.")),
+            None => Ok(()),
+        }
     }
 
     fn edit(&self, visit: &Visit, problem: Option<&Problem>) -> Reply {

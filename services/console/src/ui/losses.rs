@@ -2,7 +2,7 @@
 
 use thalweg_messages::loss::{Consent, LossKind, Losses};
 
-use super::{Cell, Field, Html, Table, Tone};
+use super::{Cell, Field, Figure, Html, Table, Tone};
 use crate::params::Params;
 use crate::problem::{Problem, Result};
 use crate::visit::Visit;
@@ -18,7 +18,7 @@ pub(crate) fn table(visit: &Visit, losses: &Losses) -> Option<Html> {
     let table = Table::new("Losses", &rows)
         .text("Loss", |loss| Cell::badge(loss.kind.name(), Tone::Bad))
         .text("Of", |loss| Cell::text(&loss.subject))
-        .number("Records", |loss| loss.records.map_or_else(Cell::unknown, Cell::count))
+        .number("Records", |loss| Cell::count(loss.records.map_or(Figure::Unknown, Figure::count)))
         .text("Reason", |loss| Cell::text(&loss.detail))
         .top(ROWS_MAX);
     Some(table.html(visit))

@@ -2,7 +2,7 @@
 
 use askama::Template;
 
-use super::{Html, Tone, prose};
+use super::{Html, Link, Tone, prose};
 use crate::problem::Problem;
 
 #[derive(Template)]
@@ -11,19 +11,25 @@ pub(crate) struct Notice {
     tone: Tone,
     title: Html,
     paragraphs: Vec<Html>,
+    link: Option<Link>,
     /// A summary, and labelled paragraphs that unfold below it.
     more: Option<(String, Vec<(&'static str, Html)>)>,
 }
 
 impl Notice {
     pub(crate) fn new(tone: Tone, title: &str) -> Self {
-        Self { tone, title: prose(&sentence(title)), paragraphs: Vec::new(), more: None }
+        Self { tone, title: prose(&sentence(title)), paragraphs: Vec::new(), link: None, more: None }
     }
 
     #[must_use]
     pub(crate) fn says(mut self, text: &str) -> Self {
         self.paragraphs.extend(text.lines().map(prose));
         self
+    }
+
+    #[must_use]
+    pub(crate) fn link(self, link: Link) -> Self {
+        Self { link: Some(link), ..self }
     }
 
     #[must_use]

@@ -118,6 +118,7 @@ impl Page {
         let console = &visit.console;
         let has_name = matches!(visit.identity, Identity::Session(_) | Identity::Certificate);
         Reply::html(Html::of(&Frame {
+            is_cut_off: !sections.is_empty() && !console.broker.host().has_controller(),
             page: self,
             visit,
             sections,
@@ -136,6 +137,7 @@ impl Page {
 
 fn section_of(path: &str) -> &str {
     match path.split('/').next().unwrap_or_default() {
+        "partitions" => "",
         "balance" => "nodes",
         "create-topic" => "topics",
         "register-schema" | "set-compatibility" => "schemas",
@@ -150,6 +152,8 @@ struct Frame<'a> {
     visit: &'a Visit,
     /// Path, label, and whether the page is in it.
     sections: Vec<(&'static str, &'static str, bool)>,
+    /// All that this node knows of the others may be stale.
+    is_cut_off: bool,
     assets: &'a str,
     cluster: String,
     color: String,

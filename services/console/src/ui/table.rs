@@ -4,6 +4,7 @@ use askama::Template;
 
 use super::{Cell, Html, Link, format, prose};
 use crate::limits::PAGE_ROWS;
+use crate::problem::ASK_FOR_RIGHTS;
 use crate::visit::Visit;
 
 pub(crate) struct Table<'a, T> {
@@ -27,6 +28,7 @@ struct Layout<'a> {
     top: Option<usize>,
     link: Option<Link>,
     may_lack_rows: bool,
+    is_filtered: bool,
     empty: Option<(&'a str, &'a str)>,
 }
 
@@ -104,6 +106,12 @@ impl<'a, T> Table<'a, T> {
     /// A table that may lack rows says so.
     pub(crate) const fn whole(mut self, is_whole: bool) -> Self {
         self.layout.may_lack_rows = !is_whole;
+        self
+    }
+
+    /// The visitor's rights may hide rows, so an empty table does not claim that there are none.
+    pub(crate) const fn filtered(mut self, is_filtered: bool) -> Self {
+        self.layout.is_filtered = is_filtered;
         self
     }
 
@@ -210,6 +218,7 @@ impl Layout<'_> {
         let empty = match self.empty {
             _ if self.count > 0 => (format!("No {noun} match"), prose(&format!("None of them contains `{wanted}`."))),
             _ if self.may_lack_rows => ("Unknown".to_owned(), prose("A part of the cluster has not answered.")),
+            _ if self.is_filtered => (format!("No {noun} that you may see"), prose(ASK_FOR_RIGHTS)),
             Some((title, advice)) => (title.to_owned(), prose(advice)),
             None => (format!("No {noun}"), prose("")),
         };

@@ -68,6 +68,12 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     } else {
         (0, finish(&mut cluster, node)?)
     };
+    if !arguments.dry_run {
+        progress::note(format!(
+            "note: the node's audit files leave with it; `thalweg audit --node {node} --limit 0 --json` saves them \
+             while it runs"
+        ));
+    }
     global.output().emit(&Decommissioned { node, moved, left, successor }, |done| text_of(done, arguments))
 }
 

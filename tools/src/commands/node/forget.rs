@@ -2,10 +2,10 @@
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_protocol::messages::{BrokerId, UnregisterBrokerRequest};
+use thalweg_admin::nodes;
 
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]
@@ -26,11 +26,5 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 }
 
 pub(crate) fn unregister(cluster: &mut Cluster, node: i32) -> Result<(), Failure> {
-    let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(node));
-    let answer = cluster.any()?.call(&request)?;
-    if answer.error_code != 0 {
-        let what = format!("cannot remove node {node} from the cluster");
-        return Err(Failure::refused(what, answer.error_code, answer.error_message.as_deref()));
-    }
-    Ok(())
+    wait(nodes::forget(cluster.brokers(), node))
 }

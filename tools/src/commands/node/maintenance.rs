@@ -5,17 +5,21 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_admin::nodes;
+use thalweg_admin::outage::Outage;
 use thalweg_client::metadata::Partition;
 use thalweg_messages::admin::{AdminRequest, NodeState};
 
 use super::Switch;
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
-use crate::output::count;
+use crate::output::{commas, count};
+use crate::progress;
 
 /// The time between two checks of the node's leaders.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const PARTITIONS_NAMED_MAX: usize = 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -36,6 +40,15 @@ struct Standing {
     leads: usize,
     /// The number of those that no other node can lead now.
     alone: usize,
+}
+
+#[derive(Serialize)]
+struct Report {
+    #[serde(flatten)]
+    standing: Standing,
+    /// What goes offline if the node stops. Absent for an active node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outage: Option<Outage>,
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -61,11 +74,30 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             return Err(Failure::new(format!("node {id} still leads {}", count(standing.leads as u64, "partition")))
                 .hint("leadership transfers continue; `thalweg cluster health` shows whether the other replicas are in sync"));
         }
-        crate::progress::show(format!("node {id} still leads {}", count(standing.leads as u64, "partition")));
+        progress::show(format!("node {id} still leads {}", count(standing.leads as u64, "partition")));
         thread::sleep(LOOK_INTERVAL);
         standing = self::standing(&mut cluster, id, NodeState::Maintenance)?;
     }
-    global.output().emit(&standing, text_of)
+
+    let outage = if standing.state == NodeState::Active { None } else { Some(find_outage(&mut cluster, id)?) };
+    global.output().emit(&Report { standing, outage }, |report| text_of(&report.standing))
+}
+
+/// Warns of what needs the node.
+fn find_outage(cluster: &mut Cluster, node: i32) -> Result<Outage, Failure> {
+    let quorum = wait(nodes::quorum(cluster.brokers()))?;
+    let outage = wait(Outage::without(cluster.brokers(), node, quorum.as_ref()))?;
+
+    if outage.metadata {
+        progress::note(format!("warning: without node {node}, the metadata has no majority of its voters"));
+    }
+    if !outage.partitions.is_empty() {
+        let (named, others) = outage.partitions.split_at(outage.partitions.len().min(PARTITIONS_NAMED_MAX));
+        let more = if others.is_empty() { "" } else { ", and more; --json lists all" };
+        let partitions = count(outage.partitions.len() as u64, "partition");
+        progress::note(format!("warning: stopping node {node} takes {partitions} offline: {}{more}", commas(named)));
+    }
+    Ok(outage)
 }
 
 fn standing(cluster: &mut Cluster, node: i32, state: NodeState) -> Result<Standing, Failure> {

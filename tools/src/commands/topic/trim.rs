@@ -39,7 +39,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         .map_err(|failure| failure.also("nothing was deleted"))?;
     if !arguments.dry_run {
         let hint = format!("`thalweg topic describe {}` shows the start offsets", topic.name);
-        wait(trim::delete(cluster.brokers(), &topic.name, &partitions, global.timeout_ms()))
+        wait(trim::delete(cluster.brokers(), &topic, &partitions, global.timeout_ms()))
             .map_err(|failure| failure.or_hint(hint))?;
     }
     global.output().emit(&Trimmed { topic: topic.name, dry_run: arguments.dry_run, partitions }, text_of)

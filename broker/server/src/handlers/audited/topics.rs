@@ -60,9 +60,11 @@ impl Audited for CreatePartitionsRequest {
 
 impl Audited for DeleteRecordsRequest {
     fn audit(&self, response: &Self::Response, view: &View) {
-        for topic in &response.topics {
-            let starts = topic.partitions.iter();
-            let starts = starts.map(|it| (it.error_code, format!("{}:{}", it.partition_index, it.low_watermark)));
+        for (asked, topic) in self.topics.iter().zip(&response.topics) {
+            // A deletion before offset 0 changes nothing. Dry runs send one.
+            let starts = asked.partitions.iter().zip(&topic.partitions);
+            let starts = starts.filter(|(asked, it)| asked.offset != 0 || it.error_code != 0);
+            let starts = starts.map(|(_, it)| (it.error_code, format!("{}:{}", it.partition_index, it.low_watermark)));
             audit_partitions(view, &Entry::topic("topic.delete_records", &topic.name), "start_offsets", starts);
         }
     }

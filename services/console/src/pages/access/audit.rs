@@ -62,12 +62,33 @@ async fn events(visit: &Visit) -> Result<Html> {
             }),
         )
     });
-    let (events, gaps): (Vec<_>, Vec<_>) = join_all(read).await.into_iter().unzip();
+    let (events, mut gaps): (Vec<_>, Vec<_>) = join_all(read).await.into_iter().unzip();
+    let running = nodes.iter().filter(|node| !node.is_fenced).map(|node| node.broker_id.0);
+    gaps.push(forgotten(visit, running, since_ms).await.map(|notice| notice.html()));
+    let is_whole = gaps.iter().all(Option::is_none);
     let mut events = events.concat();
     keep_newest(&mut events);
     let is_cut = (events.len() == EVENTS_MAX)
         .then(|| Notice::new(Tone::Plain, "These are the newest 1,000 events. `thalweg audit` shows all.").html());
-    Ok(Html::joined(gaps.into_iter().flatten().chain(is_cut).chain([table(visit, &events)])))
+    Ok(Html::joined(gaps.into_iter().flatten().chain(is_cut).chain([table(visit, &events, is_whole)])))
+}
+
+/// Names the nodes that have left within the period, and have taken their files with them.
+async fn forgotten(visit: &Visit, running: impl Iterator<Item = i32>, since_ms: i64) -> Option<Notice> {
+    let filter = Filter { action: Some("node.unregister".to_owned()), since_ms: Some(since_ms), ..Filter::default() };
+    let read = running.map(async |node| {
+        let mut events = Vec::new();
+        // The page reports the same failure for its own events.
+        let _ = read_node(visit, node, &filter, &mut events).await;
+        events
+    });
+    let events = join_all(read).await.concat();
+
+    let nodes = format::some(events.iter().filter(|event| event.result == audit::OK).map(|event| &event.resource));
+    (!nodes.is_empty()).then(|| {
+        Notice::new(Tone::Warn, &format!("Events of node {nodes} are missing."))
+            .says("It was forgotten. They are in its own audit files, and in the audit topic if that is on.")
+    })
 }
 
 fn keep_newest(events: &mut Vec<Event>) {
@@ -98,7 +119,7 @@ async fn read_node(visit: &Visit, node: i32, filter: &Filter, events: &mut Vec<E
     Err(Problem::busy("It has too many to reach the newest. Choose a shorter time, or run `thalweg audit`."))
 }
 
-fn table(visit: &Visit, events: &[Event]) -> Html {
+fn table(visit: &Visit, events: &[Event], is_whole: bool) -> Html {
     let details = |event: &Event| {
         event.details.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
     };
@@ -123,5 +144,6 @@ fn table(visit: &Visit, events: &[Event]) -> Html {
             Cell::badge(&event.result, if event.result == audit::OK { Tone::Good } else { Tone::Bad })
         })
         .empty("No events", "Choose a longer time or fewer conditions.")
+        .whole(is_whole)
         .html(visit)
 }

@@ -9,7 +9,7 @@ use super::page;
 use crate::http::Reply;
 use crate::params::{Params, address};
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Command, Done, Field, Form, Link, Plan, Table};
+use crate::ui::{Cell, Command, Done, Field, Figure, Form, Link, Plan, Table};
 use crate::visit::{On, Visit};
 
 struct Limit {
@@ -83,8 +83,10 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         table = table.text(title, move |it| Cell::text(it.names().get(at).copied().flatten().unwrap_or_default()));
     }
     for limit in &LIMITS {
-        let cell = if limit.is_bytes() { Cell::byte_rate } else { Cell::amount };
-        table = table.number(limit.label, move |it| cell(it.limits.get(limit.key).copied()));
+        let cell = if limit.is_bytes() { Cell::byte_rate } else { Cell::count };
+        table = table.number(limit.label, move |it| {
+            cell(it.limits.get(limit.key).copied().map_or(Figure::Absent, Figure::Known))
+        });
     }
     let table = table
         .actions(|it| {
@@ -120,6 +122,7 @@ pub(crate) async fn set(visit: &Visit) -> Result<Reply> {
         if changes.is_empty() {
             return Err(Problem::invalid("The quota has no limit."));
         }
+        quotas::validate(&mut visit.client(), &entity, &changes).await?;
         let apply = async move {
             Ok(quotas::alter(&mut visit.client(), &entity, &changes).await.map(|()| Done::new("The quota is set."))?)
         };

@@ -8,7 +8,7 @@ use super::{may_alter, page, rules, user_of};
 use crate::http::Reply;
 use crate::params::{self, address};
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Command, Done, Field, Form, Link, Page, Plan, Table, format};
+use crate::ui::{Cell, Command, Done, Field, Figure, Form, Link, Page, Plan, Table, format};
 use crate::visit::Visit;
 
 const LIST: &str = "access/roles";
@@ -54,7 +54,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let table = Table::new("Roles", &roles)
         .text("Role", |(name, _)| Cell::link(name, path(name, "")))
         .text("Members", |(_, role)| Cell::text(format::some(role.members.iter().map(|it| user_of(it)))))
-        .number("Rules", |(_, role)| Cell::count(role.rules.len()))
+        .number("Rules", |(_, role)| Cell::count(Figure::count(role.rules.len())))
         .searchable()
         .sorted("role")
         .empty("No roles yet", "A role gives the same rules to several users. Its first rule creates it.");

@@ -12,7 +12,7 @@ use super::page;
 use crate::http::Reply;
 use crate::params;
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Command, Done, Form, Link, Notice, Plan, Table, Tone, format};
+use crate::ui::{Cell, Command, Done, Figure, Form, Link, Notice, Plan, Table, Tone, format};
 use crate::visit::{On, Visit};
 
 const LIST: &str = "access/transactions";
@@ -47,9 +47,10 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         .text("Topics", |it| Cell::text(format::some(it.topics.iter().map(|topic| topic.topic.as_str()))))
         .number("Producer", |it| Cell::id(Some(it.producer_id.0)))
         .number("Open for", |it| {
-            Cell::seconds(known(it.transaction_start_time_ms).map(|start| (now_ms - start) as f64 / 1000.0))
+            let open_ms = known(it.transaction_start_time_ms).map(|start| now_ms.abs_diff(start));
+            Cell::seconds(open_ms.map_or(Figure::Unknown, Figure::of_ms))
         })
-        .number("Timeout", |it| Cell::seconds(Some(f64::from(it.transaction_timeout_ms) / 1000.0)))
+        .number("Timeout", |it| Cell::seconds(Figure::of_ms(it.transaction_timeout_ms.unsigned_abs().into())))
         .actions(|it| {
             [may_abort(&it.transactional_id)
                 .then(|| Link::new("Abort", params::path(LIST, &it.transactional_id) + "/abort").danger())]
@@ -57,6 +58,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         .searchable()
         .sorted("-open-for")
         .empty("No transaction is open", "An open one holds up consumers with `read_committed`.")
+        .filtered(!visit.sees_all(On::Transaction))
         .whole(has_coordinators && answers.iter().all(Result::is_ok));
     let failures = answers.iter().filter_map(|answer| answer.as_ref().err().map(Notice::from));
     let gap = (!has_coordinators)

@@ -15,7 +15,7 @@ use super::{may_alter, page, rules};
 use crate::http::Reply;
 use crate::params::{self, address};
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Command, Done, Field, Form, Link, Plan, Table, Tone, format};
+use crate::ui::{Cell, Command, Done, Field, Figure, Form, Link, Plan, Table, Tone, format};
 use crate::visit::{On, Visit};
 
 #[derive(Default)]
@@ -76,7 +76,9 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         .text("Roles", |(_, user)| {
             if user.is_super { Cell::badge("Super user", Tone::Warn) } else { Cell::text(format::some(&user.roles)) }
         })
-        .number("Rules", |(name, user)| Cell::count(user.rules).linked((user.rules > 0).then(|| rules(name))))
+        .number("Rules", |(name, user)| {
+            Cell::count(Figure::count(user.rules)).linked((user.rules > 0).then(|| rules(name)))
+        })
         .actions(|(name, user)| {
             [
                 change(name, user, "Change password", "/password"),
@@ -124,6 +126,13 @@ fn with_password<'a>(
         .secret(Field::password("again", "Password again"))
 }
 
+/// The mechanisms of SCRAM that this node's listeners have.
+fn offered(visit: &Visit) -> Vec<&'static str> {
+    let config = visit.console.broker.host().config();
+    let all = config.sasl.listeners.iter().flatten().flat_map(|sasl| &sasl.mechanisms);
+    all.filter_map(|(it, _)| if let Offered::Scram(scram) = it { Some(scram.name()) } else { None }).collect()
+}
+
 pub(crate) async fn create(visit: &Visit) -> Result<Reply> {
     let plan = async {
         let name = visit.form.required("name")?;
@@ -132,20 +141,20 @@ pub(crate) async fn create(visit: &Visit) -> Result<Reply> {
         }
         let mechanism = visit.form.get("mechanism").and_then(Mechanism::parse).unwrap_or(Mechanism::Sha512);
         let command = Command::new("user create").operand(name).option("--mechanism", [mechanism.name()]);
-        Ok(with_password(visit, command, name, Vec::new(), vec![mechanism]).effect(format!(
-            "User `{name}` can log in with {}. Its rights come from rules and roles.",
-            mechanism.name()
-        )))
+        let login = if offered(visit).contains(&mechanism.name()) {
+            format!("User `{name}` can log in with {}.", mechanism.name())
+        } else {
+            format!("No listener of this node offers {}, so `{name}` cannot log in with it here.", mechanism.name())
+        };
+        let plan = with_password(visit, command, name, Vec::new(), vec![mechanism]);
+        Ok(plan.effect(login).effect("Its rights come from rules and roles."))
     };
-    let config = visit.console.broker.host().config();
-    let offered = config.sasl.listeners.iter().flatten().flat_map(|sasl| &sasl.mechanisms);
-    let offered = offered.filter_map(|(it, _)| if let Offered::Scram(scram) = it { Some(scram.name()) } else { None });
     let mechanisms = MECHANISMS.map(|(mechanism, _)| (mechanism.name(), mechanism.name()));
     Form::new("Create a user", "Create user", back())
         .field(Field::text("name", "Name").required())
         .field(
             Field::choice("mechanism", "Mechanism", mechanisms)
-                .value(offered.max().unwrap_or(Mechanism::Sha512.name())),
+                .value(offered(visit).into_iter().max().unwrap_or(Mechanism::Sha512.name())),
         )
         .run(visit, plan)
         .await

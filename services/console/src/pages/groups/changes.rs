@@ -16,9 +16,9 @@ use crate::ui::{Cell, Command, Done, Field, Form, Html, Link, Plan, Table};
 use crate::visit::{On, Visit};
 
 const TARGETS: [(&str, &str); 5] = [
+    ("time", "a time"),
     ("earliest", "the first record"),
     ("latest", "the end"),
-    ("time", "a time"),
     ("offset", "an offset"),
     ("shift", "a number of records further, or back if negative"),
 ];
@@ -47,7 +47,7 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
     let name = group.group.as_str();
     let plan = async {
         visit.require(Operation::Read, On::Group(name))?;
-        let named = visit.form.words("topics")?;
+        let named = visit.form.scopes("topics")?;
         let scopes = named.iter().map(|text| scope::parse(text)).collect::<Result<_, _>>().map_err(Problem::invalid)?;
         let command = Command::new("group reset-offsets")
             .operand(name)
@@ -87,7 +87,7 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
         .field(Field::choice("to", "Move to", TARGETS))
         .field(
             Field::text("at", "Time, offset or number")
-                .hint("A time is like `2026-11-20 07:00` in UTC, or `-2h` for two hours ago."),
+                .hint("A time is like `2026-11-20 07:00` in UTC, or `2h` for two hours ago."),
         )
         .field(
             Field::text("topics", "Topics")

@@ -4,6 +4,7 @@ use thalweg_admin::groups::lag::{GroupLag, PartitionLag, Stretch};
 use thalweg_admin::groups::members::Described;
 
 use super::observations::Progress;
+use crate::problem::ASK_FOR_RIGHTS;
 use crate::ui::Tone;
 use crate::ui::format::{amount, count, duration, some};
 
@@ -16,8 +17,23 @@ pub(super) fn is_rebalancing(state: &str) -> bool {
     ["PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady"].contains(&state)
 }
 
-pub(super) fn diagnose(group: &Described, lag: &GroupLag, progress: Option<&Progress>) -> Vec<Diagnosis> {
-    let mut found: Vec<_> = [deleted_unread(lag), beyond_end(lag), without_commit(lag)].into_iter().flatten().collect();
+/// With `has_hidden`, the group may also read topics that the visitor may not see.
+pub(super) fn diagnose(
+    group: &Described,
+    lag: &GroupLag,
+    progress: Option<&Progress>,
+    has_hidden: bool,
+) -> Vec<Diagnosis> {
+    let hidden = has_hidden.then(|| {
+        let cause = "The group may read topics that you may not see. Its lag in those is left out.";
+        (Tone::Plain, cause.to_owned(), ASK_FOR_RIGHTS.to_owned())
+    });
+    let mut found: Vec<_> =
+        [deleted_unread(lag), beyond_end(lag), without_commit(lag), hidden].into_iter().flatten().collect();
+    if has_hidden && lag.partitions.iter().all(|it| it.lag.is_none() && it.error.is_none()) {
+        return found;
+    }
+
     let of_lag = cause_of_lag(group, lag, progress);
     // Good news about the lag would be about a part of the records only.
     if found.is_empty() || !matches!(of_lag, (Tone::Good, ..)) {
@@ -85,8 +101,7 @@ fn cause_of_lag(group: &Described, lag: &GroupLag, progress: Option<&Progress>) 
     if lag.lag == 0 {
         return says(Tone::Good, "The group has read everything.".to_owned(), "");
     }
-    if group.members.is_empty() && progress.is_none_or(|it| it.partitions.iter().flatten().all(|(read, _)| *read <= 0))
-    {
+    if group.members.is_empty() && progress.is_none_or(|progress| !progress.is_steady) {
         let advice = "Start its consumers. If it is no longer needed, delete it.";
         return says(Tone::Warn, format!("The group lags by {records} because it has no member."), advice);
     }
@@ -130,15 +145,15 @@ fn by_progress(lag: &GroupLag, progress: &Progress) -> Diagnosis {
             Tone::Bad,
             format!("One partition is stuck: {} has not moved for {time}.", name(one)),
             format!(
-                "Look at client `{}`, and at the record at offset {}.",
-                one.client_id.as_deref().unwrap_or("?"),
+                "Look at {}, and at the record at offset {}.",
+                one.client_id.as_ref().map_or_else(|| "its consumer".to_owned(), |client| format!("client `{client}`")),
                 one.committed.unwrap_or(0)
             ),
         ),
         [_, ..] if read == 0.0 => (
             Tone::Bad,
             format!("The group is stuck: it has committed nothing for {time}."),
-            "Its members are alive. Look at their logs.".to_owned(),
+            "Look at its members' logs. One that has died stays a member until its session times out.".to_owned(),
         ),
         [_, ..] => (
             Tone::Bad,
@@ -221,7 +236,9 @@ mod tests {
             partitions: rows.collect(),
             ..GroupLag::default()
         };
-        let progress = Progress { seconds: 10.0, partitions: partitions.iter().map(|(_, moved)| *moved).collect() };
+        let is_steady = partitions.iter().any(|(_, moved)| moved.is_some_and(|(read, _)| read > 0));
+        let progress =
+            Progress { seconds: 10.0, is_steady, partitions: partitions.iter().map(|(_, moved)| *moved).collect() };
         cause_of_lag(&group, &lag, progress.partitions.iter().any(Option::is_some).then_some(&progress)).1
     }
 

@@ -8,7 +8,7 @@ mod totals;
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use thalweg_admin::groups::lag::{GroupLag, of_described};
+use thalweg_admin::groups::lag::{GroupLag, PartitionLag, of_described};
 use thalweg_admin::groups::members::{self, Described, Member};
 use thalweg_admin::groups::{self, Listed};
 use thalweg_admin::lists::only;
@@ -25,7 +25,7 @@ use crate::figures::{Latest, Sheet, missing_groups};
 use crate::http::Reply;
 use crate::params;
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Html, Link, Notice, Page, Table, Tone, facts, format};
+use crate::ui::{Cell, Figure, Html, Link, Notice, Page, Table, Tone, facts, format};
 use crate::visit::{On, Visit};
 
 fn path(group: &str, rest: &str) -> String {
@@ -56,18 +56,20 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let totals = totals(visit, &figures);
     // The right to describe the cluster lists all groups, but describes none.
     let listed = answers.iter().flatten().flatten().filter(|it| visit.may_see(On::Group(&it.group)));
-    let rows: Vec<_> = listed.map(|it| (it, totals.get(it.group.as_str()).copied().unwrap_or_default())).collect();
+    let total = |group: &str| totals.get(group).copied().unwrap_or_else(|| Total::without_topics(&figures, group));
+    let rows: Vec<_> = listed.map(|it| (it, total(&it.group))).collect();
     let table = Table::new("Groups", &rows)
         .text("Group", |(it, _)| cell(&it.group))
         .text("State", |(it, _)| state(it.state.as_deref().unwrap_or_default()))
         .text("Kind", |(it, _)| Cell::text(&it.kind))
-        .number("Members", |(_, total)| Cell::amount(total.members))
+        .number("Members", |(_, total)| Cell::count(total.members))
         .number("Topics", |(_, total)| total.topics())
         .number("Lag", |(_, total)| total.lag())
         .number("Behind by", |(_, total)| total.age())
         .searchable()
         .sorted("group")
         .empty("No groups yet", "A group appears when a consumer joins it: `thalweg consume TOPIC --group NAME`.")
+        .filtered(!visit.sees_all(On::Group))
         .whole(has_coordinators && answers.iter().all(Result::is_ok));
     let failures = answers.iter().filter_map(|answer| answer.as_ref().err());
     let failures =
@@ -98,47 +100,45 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let (measured, figures) = tokio::join!(measured, visit.console.figures.groups.latest());
     let ((described, lag), name) = (measured?, listed.group.as_str());
     let on = On::Group(name);
+    let has_hidden = totals::has_hidden_topics(visit, &figures, name);
     let page = Page::new(name)
         .under(Link::new("Groups", "groups"))
         .badge(Some(state(&described.state)))
         .action(visit.may_change(Operation::Read, on), Link::new("Reset offsets", path(name, "/reset")))
         .action(visit.may_change(Operation::Delete, on), Link::new("Delete", path(name, "/delete")).danger())
-        .attempt(lag.map(|lag| Html::joined(lag_blocks(visit, &described, &lag, &figures))))
-        .block(member_table(visit, &described));
+        .attempt(lag.map(|lag| Html::joined(lag_blocks(visit, &described, &lag, &figures, has_hidden))))
+        .block(member_table(visit, &described, has_hidden));
     Ok(page.live(figures.is_complete()).reply(visit))
 }
 
-fn lag_blocks(visit: &Visit, group: &Described, lag: &GroupLag, figures: &Latest<Sheet>) -> Vec<Html> {
-    let mut by_topic = BTreeMap::<&str, i64>::new();
-    lag.partitions.iter().for_each(|it| *by_topic.entry(&it.topic).or_default() += it.lag.unwrap_or(0));
-    // The age is up to one measurement older than the lag.
-    let age = |topic: &str, lag: i64| {
-        if lag == 0 { Some(0.0) } else { figures.row(&[topic, &group.group]).get("group_lag_seconds") }
-    };
-    let by_topic: Vec<_> = by_topic.into_iter().map(|(topic, lag)| (topic, lag, age(topic, lag))).collect();
-    let progress = visit.console.progress.compare(lag);
-    let diagnoses = diagnosis::diagnose(group, lag, progress.as_ref());
-    let is_exact = lag.is_exact() && lag.partitions.iter().any(|partition| partition.lag.is_some());
-    let is_exact_in = |topic: &str| {
-        lag.without_commit.iter().all(|log| log.topic != topic)
-            && lag.partitions.iter().all(|partition| partition.topic != topic || partition.error.is_none())
+fn lag_blocks(
+    visit: &Visit,
+    group: &Described,
+    lag: &GroupLag,
+    figures: &Latest<Sheet>,
+    has_hidden: bool,
+) -> Vec<Html> {
+    let by_topic = lags_by_topic(lag, figures);
+    let progress = visit.console.progress.compare(group, lag);
+    let diagnoses = diagnosis::diagnose(group, lag, progress.as_ref(), has_hidden);
+    let whole = |of_topics: Figure| match of_topics.with_hidden(has_hidden) {
+        Figure::Absent => Figure::Unknown,
+        figure => figure.at_least_unless(lag.is_exact()),
     };
     let summary = facts([
-        ("Lag", Cell::count(lag.lag).at_least_unless(is_exact).note("records")),
+        ("Lag", Cell::count(whole(Figure::sum(by_topic.iter().map(|(_, records, _)| *records)))).note("records")),
         (
             "Behind by",
-            Cell::seconds(by_topic.iter().try_fold(0.0, |oldest, (.., age)| Some(age.as_ref()?.max(oldest))))
-                .at_least_unless(is_exact)
-                .note("oldest unread record"),
+            Cell::seconds(whole(Figure::max(by_topic.iter().map(|(.., age)| *age)))).note("oldest unread record"),
         ),
-        ("Members", Cell::count(group.members.len())),
+        ("Members", Cell::count(Figure::count(group.members.len()))),
         ("Kind", Cell::text(&group.kind).note(group.assignor.clone().unwrap_or_default())),
         ("Coordinator", Cell::text(format!("Node {}", group.coordinator))),
     ]);
     let topics = Table::new("Topics", &by_topic)
         .text("Topic", |(topic, ..)| topics::cell(visit, topic))
-        .number("Lag", |(topic, lag, _)| Cell::count(*lag).at_least_unless(is_exact_in(topic)))
-        .number("Behind by", |(topic, _, age)| Cell::seconds(*age).at_least_unless(is_exact_in(topic)))
+        .number("Lag", |(_, records, _)| Cell::count(*records))
+        .number("Behind by", |(.., age)| Cell::seconds(*age))
         .section();
     let topics = (by_topic.len() > 1).then(|| topics.html(visit));
     diagnoses
@@ -146,11 +146,36 @@ fn lag_blocks(visit: &Visit, group: &Described, lag: &GroupLag, figures: &Latest
         .map(|(tone, cause, advice)| Notice::new(tone, &cause).says(&advice).html())
         .chain([summary])
         .chain(topics)
-        .chain([partition_table(visit, lag)])
+        .chain([partition_table(visit, lag, has_hidden)])
         .collect()
 }
 
-fn partition_table(visit: &Visit, lag: &GroupLag) -> Html {
+/// Each topic with its lag in records and in seconds.
+fn lags_by_topic<'a>(lag: &'a GroupLag, figures: &Latest<Sheet>) -> Vec<(&'a str, Figure, Figure)> {
+    let mut by_topic = BTreeMap::<&str, Figure>::new();
+    for partition in &lag.partitions {
+        let total = by_topic.entry(&partition.topic).or_insert(Figure::Absent);
+        *total = Figure::sum([*total, records_behind(partition)]);
+    }
+
+    let with_age = |(topic, records): (&'a str, Figure)| {
+        let records = records.at_least_unless(lag.without_commit.iter().all(|log| log.topic != topic));
+        // The age is up to one measurement older than the lag.
+        let age = match (records, figures.row(&[topic, &lag.group]).figure("group_lag_seconds")) {
+            (Figure::Known(0.0) | Figure::Absent, _) => records,
+            (Figure::Known(_), Figure::Absent | Figure::Known(0.0)) => Figure::Pending,
+            (_, age) => age.at_least_unless(matches!(records, Figure::Known(_))),
+        };
+        (topic, records, age)
+    };
+    by_topic.into_iter().map(with_age).collect()
+}
+
+fn records_behind(partition: &PartitionLag) -> Figure {
+    if partition.error.is_some() { Figure::Unknown } else { partition.lag.map_or(Figure::Absent, Figure::count) }
+}
+
+fn partition_table(visit: &Visit, lag: &GroupLag, has_hidden: bool) -> Html {
     let next_record = |topic: &str, partition: i32, offset: Option<i64>| {
         let (partition, offset) = (partition.to_string(), offset?.to_string());
         let address = params::address(
@@ -166,13 +191,14 @@ fn partition_table(visit: &Visit, lag: &GroupLag) -> Html {
         .number("End offset", |it| {
             it.error.as_ref().map_or_else(|| Cell::id(it.end_offset), |_| Cell::badge("Unknown", Tone::Bad))
         })
-        .number("Lag", |it| it.lag.map_or_else(Cell::none, Cell::count))
+        .number("Lag", |it| Cell::count(records_behind(it)))
         .text("Read by", |it| {
             Cell::text(it.client_id.clone().unwrap_or_default()).note(host(it.host.as_deref().unwrap_or_default()))
         })
         .sorted("-lag")
         .section()
         .empty("No offsets", "The group has committed none, and no partition is assigned to it.")
+        .filtered(has_hidden)
         .html(visit)
 }
 
@@ -180,7 +206,7 @@ fn host(host: &str) -> &str {
     host.trim_start_matches('/')
 }
 
-fn member_table(visit: &Visit, group: &Described) -> Html {
+fn member_table(visit: &Visit, group: &Described, has_hidden: bool) -> Html {
     let assignment = |member: &Member| {
         let topics = member.assigned.iter().map(|it| format!("{}: {}", it.topic, format::some(&it.partitions)));
         Cell::text(topics.collect::<Vec<_>>().join("; "))
@@ -188,7 +214,10 @@ fn member_table(visit: &Visit, group: &Described) -> Html {
     Table::new("Members", &group.members)
         .text("Client", |it| Cell::text(&it.client_id).note(it.instance_id.as_ref().unwrap_or(&it.member)))
         .text("Host", |it| Cell::text(host(&it.host)))
-        .number("Partitions", |it| Cell::count(it.assigned.iter().map(|it| it.partitions.len()).sum::<usize>()))
+        .number("Partitions", |it| {
+            let visible: usize = it.assigned.iter().map(|it| it.partitions.len()).sum();
+            Cell::count(Figure::count(visible).with_hidden(has_hidden))
+        })
         .text("Assignment", assignment)
         .sorted("client")
         .section()

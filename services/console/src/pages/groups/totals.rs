@@ -3,21 +3,22 @@
 use std::collections::HashMap;
 
 use crate::figures::{Latest, Row, Sheet};
-use crate::ui::Cell;
 use crate::ui::format::amount;
+use crate::ui::{Cell, Figure};
 use crate::visit::{On, Visit};
 
 const UNMEASURED: &str = "group_unmeasured_partitions";
 
 /// A group's figures, over the topics that the visitor may see.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(in crate::pages) struct Total {
-    pub(super) members: Option<f64>,
+    pub(super) members: Figure,
     topics: usize,
-    records: Option<f64>,
-    seconds: Option<f64>,
+    records: Figure,
+    seconds: Figure,
     /// A leader has not responded.
     lacks_partitions: bool,
+    has_hidden_topics: bool,
     uncommitted_records: f64,
     deleted_records: f64,
 }
@@ -26,14 +27,24 @@ pub(in crate::pages) struct Total {
 pub(in crate::pages) fn totals<'a>(visit: &Visit, figures: &'a Latest<Sheet>) -> HashMap<&'a str, Total> {
     let mut totals = HashMap::<_, Total>::new();
     for row in figures.rows() {
-        let total = totals.entry(row.label("group")).or_default();
+        let group = row.label("group");
+        let total = totals.entry(group).or_insert_with(|| Total::without_topics(figures, group));
         match row.label("topic") {
-            "" => total.add_group(&row),
+            "" => {}
             topic if visit.may_see(On::Topic(topic)) => total.add_topic(&row),
-            _ => {}
+            _ => total.has_hidden_topics = true,
         }
     }
     totals
+}
+
+/// Whether the group may have offsets in a topic that the visitor may not see.
+pub(super) fn has_hidden_topics(visit: &Visit, figures: &Latest<Sheet>, group: &str) -> bool {
+    let mut rows = figures.rows().filter(|row| row.label("group") == group).peekable();
+    if rows.peek().is_none() || !has_all_readers(figures) {
+        return !visit.sees_all_topics();
+    }
+    rows.map(|row| row.label("topic")).any(|topic| !topic.is_empty() && !visit.may_see(On::Topic(topic)))
 }
 
 /// Whether the figures name all groups of each topic. They lack a group in a topic without leaders.
@@ -43,24 +54,39 @@ pub(in crate::pages) fn has_all_readers(figures: &Latest<Sheet>) -> bool {
 
 impl Total {
     pub(in crate::pages) fn in_topic(figures: &Latest<Sheet>, row: &Row<'_>) -> Self {
-        let mut total = Self::default();
-        total.add_group(&figures.row(&["", row.label("group")]));
+        let mut total = Self::without_topics(figures, row.label("group"));
         total.add_topic(row);
         total
     }
 
-    fn add_group(&mut self, row: &Row<'_>) {
-        self.members = row.get("group_members");
-        self.lacks_partitions = row.get(UNMEASURED) > Some(0.0);
+    pub(super) fn without_topics(figures: &Latest<Sheet>, group: &str) -> Self {
+        let row = figures.row(&["", group]);
+        // A new group appears with the next measurement.
+        let members = Some(row.figure("group_members")).filter(|it| *it != Figure::Absent).unwrap_or(Figure::Pending);
+        let lag = if members.value().is_some() { Figure::Absent } else { members };
+        Self {
+            members,
+            topics: 0,
+            records: lag,
+            seconds: lag,
+            lacks_partitions: row.get(UNMEASURED) > Some(0.0),
+            has_hidden_topics: false,
+            uncommitted_records: 0.0,
+            deleted_records: 0.0,
+        }
     }
 
     fn add_topic(&mut self, row: &Row<'_>) {
         let value = |metric| row.get(metric).unwrap_or(0.0);
         self.topics += 1;
-        self.records = Some(self.records.unwrap_or(0.0) + value("group_lag_records"));
-        self.seconds = Some(self.seconds.unwrap_or(0.0).max(value("group_lag_seconds")));
+        self.records = Figure::sum([self.records, row.figure("group_lag_records")]);
+        self.seconds = Figure::max([self.seconds, row.figure("group_lag_seconds")]);
         self.uncommitted_records += value("group_uncommitted_records");
         self.deleted_records += value("group_deleted_unread_records");
+    }
+
+    fn qualified(&self, lag: Figure) -> Figure {
+        lag.with_hidden(self.has_hidden_topics).at_least_unless(self.is_exact())
     }
 
     fn is_exact(&self) -> bool {
@@ -69,8 +95,9 @@ impl Total {
 
     /// Whether it is not known to have read everything.
     pub(in crate::pages) fn stands_out(&self) -> bool {
-        let has_only_members = self.members > Some(0.0) && self.records.is_none();
-        self.records > Some(0.0) || self.deleted_records > 0.0 || !self.is_exact() || has_only_members
+        let is_idle = self.records == Figure::Absent && self.members == Figure::Known(0.0);
+        let has_read_all = self.records == Figure::Known(0.0) && self.deleted_records == 0.0;
+        !(is_idle || has_read_all) || !self.is_exact() || self.has_hidden_topics
     }
 
     pub(in crate::pages) fn lag(&self) -> Cell {
@@ -80,19 +107,20 @@ impl Total {
             format!("{} deleted unread", amount(self.deleted_records))
         } else if self.uncommitted_records > 0.0 {
             format!("{} without a commit", amount(self.uncommitted_records))
-        } else if self.members.is_some() && self.records.is_none() {
+        } else if self.records == Figure::Absent && !self.has_hidden_topics {
             "no commits".to_owned()
         } else {
             String::new()
         };
-        Cell::amount(self.records).at_least_unless(self.is_exact()).note(note)
+        Cell::count(self.qualified(self.records)).note(note)
     }
 
     pub(in crate::pages) fn age(&self) -> Cell {
-        Cell::seconds(self.seconds).at_least_unless(self.is_exact())
+        Cell::seconds(self.qualified(self.seconds))
     }
 
     pub(super) fn topics(&self) -> Cell {
-        Cell::amount(self.members.map(|_| self.topics as f64)).at_least_unless(!self.lacks_partitions)
+        let topics = self.members.map(|_| self.topics as f64);
+        Cell::count(topics.with_hidden(self.has_hidden_topics).at_least_unless(!self.lacks_partitions))
     }
 }

@@ -2,8 +2,9 @@
 
 use thalweg_admin::{nodes, voters};
 use thalweg_messages::admin::{AdminReply, AdminRequest, NodeState, PlannedMove};
+use thalweg_messages::loss::{Loss, LossKind};
 
-use super::{Node, named};
+use super::{Node, absence, named};
 use crate::http::Reply;
 use crate::problem::{Problem, Result};
 use crate::ui::format::{count, some};
@@ -26,10 +27,12 @@ pub(crate) async fn maintenance(visit: &Visit) -> Result<Reply> {
                 node.id
             )));
         }
+        let outage = absence::outage(visit, node.id).await?;
         let command = Command::new("node maintenance").operand(node.id).operand("on").flag("--no-wait", true);
         Ok(Plan::new(command, set_state(visit, &node, NodeState::Maintenance, "is in maintenance"))
             .effect(format!("Node {} hands its leaderships to other nodes, and keeps its replicas in sync.", node.id))
-            .effect("You can stop it as soon as it leads nothing. Its replicas are not rebuilt elsewhere meanwhile."))
+            .effects(absence::verdict(visit, &outage))
+            .effect("Its replicas are not rebuilt elsewhere while it is stopped."))
     };
     Form::new(format!("Begin maintenance of node {}", node.id), "Begin maintenance", node.link()).run(visit, plan).await
 }
@@ -57,9 +60,7 @@ pub(crate) async fn decommission(visit: &Visit) -> Result<Reply> {
             return Ok(done);
         }
         voters::hand_over(&mut visit.client(), id).await?;
-        Ok(Done::new(format!(
-            "Node {id} has neither replicas nor a vote. Stop it, and run `thalweg node forget {id}`."
-        )))
+        Ok(Done::new(format!("Node {id} has neither replicas nor a vote.")))
     };
     let plan = async {
         nodes::check_quarantine_empty(&mut visit.client(), id).await?;
@@ -74,11 +75,36 @@ pub(crate) async fn decommission(visit: &Visit) -> Result<Reply> {
                 format!("Node {id} stops leading, and its {} move to other nodes.", count(node.replicas, "replica"))
             }))
             .effects((is_empty).then(|| format!("Node {id} gets no more replicas.")))
-            .effects(node.votes.then_some(vote))
+            .effects((node.votes != Some(false)).then_some(vote))
+            .effect("At the end you stop it, and choose Forget on its page.")
             .forecast(table(visit, &moves))
             .confirms(&id.to_string()))
     };
     Form::new(format!("Decommission node {id}"), "Decommission", node.link()).run(visit, plan).await
+}
+
+pub(crate) async fn forget(visit: &Visit) -> Result<Reply> {
+    let node = named(visit).await?;
+    let id = node.id;
+    let apply = async {
+        nodes::forget(&mut visit.client(), id).await?;
+        Ok(Done::new(format!("Node {id} is no longer in the cluster.")).then("nodes"))
+    };
+    let plan = async {
+        if node.is_up || node.replicas > 0 {
+            return Err(Problem::invalid(format!("Node {id} must be decommissioned and stopped first.")));
+        }
+        let config = visit.console.broker.host().config();
+        let loses_events = config.audit.file_enable && !config.audit.topic_enable;
+        let detail = "only its own files have them, so the cluster's audit log will lack them";
+        let loss = Loss::new(LossKind::RemovedRecords, format!("the audit events of node {id}"), detail);
+        Ok(Plan::new(Command::new("node forget").operand(id), apply)
+            .effect(format!("Node {id} leaves the cluster. It can return only with empty data directories."))
+            .effects(loses_events.then(|| absence::audit_advice(id)))
+            .losses(loses_events.then_some(loss).into_iter().collect())
+            .confirms(&id.to_string()))
+    };
+    Form::new(format!("Forget node {id}"), "Forget", node.link()).run(visit, plan).await
 }
 
 pub(crate) async fn balance(visit: &Visit) -> Result<Reply> {
@@ -89,7 +115,8 @@ pub(crate) async fn balance(visit: &Visit) -> Result<Reply> {
     let plan = async {
         let moves = planned(visit, None).await?;
         let effect = match moves.len() {
-            0 => "Every node has its share, so nothing moves.".to_owned(),
+            0 => "The balancer finds nothing to move, and every leader that can return to its preferred node is there."
+                .to_owned(),
             moves => format!("Balancing begins with {}. Further ones may follow.", count(moves, "move")),
         };
         Ok(Plan::new(Command::new("cluster balance").flag("--no-wait", true), apply)

@@ -1,5 +1,6 @@
 //! The nodes, their drives and cores, and the moves in progress.
 
+mod absence;
 mod changes;
 
 use std::collections::BTreeMap;
@@ -10,12 +11,12 @@ use thalweg_client::metadata::join;
 use thalweg_messages::admin::NodeState;
 use thalweg_model::security::acl::Operation;
 
-pub(crate) use self::changes::{activate, balance, decommission, maintenance};
+pub(crate) use self::changes::{activate, balance, decommission, forget, maintenance};
 use super::topics;
 use crate::figures::{self, Latest, Row, Sheet};
 use crate::http::Reply;
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Html, Link, Page, Table, Tone, facts, format};
+use crate::ui::{Cell, Figure, Html, Link, Page, Table, Tone, facts, format};
 use crate::visit::{On, Visit};
 
 struct Node {
@@ -25,7 +26,8 @@ struct Node {
     is_up: bool,
     state: NodeState,
     replicas: usize,
-    votes: bool,
+    /// Unknown while the controller has no leader.
+    votes: Option<bool>,
     leads_controller: bool,
 }
 
@@ -47,7 +49,7 @@ async fn all(visit: &Visit) -> Result<Vec<Node>> {
             is_up: !node.is_fenced,
             state: image.brokers.get(&id).map(|broker| broker.state).unwrap_or_default(),
             replicas: replicas.get(&id).copied().unwrap_or(0),
-            votes: quorum.iter().any(|quorum| thalweg_admin::voters::voter(quorum, id).is_some()),
+            votes: quorum.as_ref().map(|quorum| thalweg_admin::voters::voter(quorum, id).is_some()),
             leads_controller: quorum.iter().any(|quorum| quorum.leader_id.0 == id),
         }
     });
@@ -83,14 +85,17 @@ impl Node {
     const fn role(&self) -> &'static str {
         match (self.leads_controller, self.votes) {
             (true, _) => "leads the controller",
-            (_, true) => "votes",
+            (_, Some(true)) => "votes",
             _ => "",
         }
     }
 
     fn version(&self, health: &Latest<Health>) -> Cell {
         let mut versions = health.value.iter().flat_map(|health| &health.versions);
-        versions.find(|(_, nodes)| nodes.contains(&self.id)).map_or_else(Cell::none, |(version, _)| Cell::text(version))
+        versions.find(|(_, nodes)| nodes.contains(&self.id)).map_or_else(
+            || if health.is_pending() { Cell::none() } else { Cell::unknown() },
+            |(version, _)| Cell::text(version),
+        )
     }
 
     fn rows<'a>(&self, figures: &'a Latest<Sheet>, label: &str) -> Vec<Row<'a>> {
@@ -98,12 +103,15 @@ impl Node {
         figures.rows().filter(|row| row.node() == id && (label.is_empty() || !row.label(label).is_empty())).collect()
     }
 
-    fn total(&self, figures: &Latest<Sheet>, metric: &str) -> Option<f64> {
-        self.rows(figures, "").iter().filter_map(|row| row.get(metric)).reduce(|a, b| a + b)
+    fn total(&self, figures: &Latest<Sheet>, metric: &str) -> Figure {
+        match Figure::sum(self.rows(figures, "").iter().map(|row| row.figure(metric))) {
+            Figure::Absent => figures.missing(),
+            total => total,
+        }
     }
 
     /// The metric counts the controller's Raft group too.
-    fn leaders(&self, figures: &Latest<Sheet>) -> Option<f64> {
+    fn leaders(&self, figures: &Latest<Sheet>) -> Figure {
         self.total(figures, "leaders").map(|groups| (groups - f64::from(u8::from(self.leads_controller))).max(0.0))
     }
 
@@ -118,9 +126,10 @@ impl Node {
     }
 }
 
-fn drive_use(size: Option<f64>, free: Option<f64>) -> Cell {
-    let Some((size, free)) = size.zip(free).filter(|(size, _)| *size > 0.0) else { return Cell::none() };
-    Cell::share(Some(1.0 - free / size)).note(format!("{} free", format::bytes(free as u64)))
+fn drive_use(size: Figure, free: Figure) -> Cell {
+    let note = free.value().map(|free| format!("{} free", format::bytes(free as u64)));
+    let used = free.value().map_or(free, |free| size.map(|size| 1.0 - free / size.max(1.0)));
+    Cell::share(used).note(note.unwrap_or_default())
 }
 
 pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
@@ -133,8 +142,8 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         .text("Rack", |it| Cell::text(it.rack.clone().unwrap_or_default()))
         .number("Cores", |it| it.load(&figures))
         .number("Drives", |it| it.drive_use(&figures))
-        .number("Replicas", |it| Cell::count(it.replicas))
-        .number("Leaders", |it| Cell::amount(it.leaders(&figures)))
+        .number("Replicas", |it| Cell::count(Figure::count(it.replicas)))
+        .number("Leaders", |it| Cell::count(it.leaders(&figures)))
         .number("In", |it| Cell::byte_rate(it.total(&figures, "produced_bytes_total")))
         .number("Out", |it| Cell::byte_rate(it.total(&figures, "fetched_bytes_total")));
     let page = Page::new("Nodes")
@@ -157,10 +166,12 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         ("Version", node.version(&health)),
         ("Up for", Cell::seconds(uptime)),
         ("Memory", Cell::bytes(total("process_resident_memory_bytes"))),
-        ("Replicas", Cell::count(node.replicas)),
+        ("Replicas", Cell::count(Figure::count(node.replicas))),
     ]);
+    let next_step = absence::next_step(visit, &node).await;
     let may = visit.may_change(Operation::Alter, On::Cluster);
     let (is_leaving, is_active) = (node.state == NodeState::Decommissioning, node.state == NodeState::Active);
+    let is_empty = is_leaving && node.replicas == 0;
     let page = Page::new(&format!("Node {}", node.id))
         .under(Link::new("Nodes", "nodes"))
         .badge(Some(node.status(&health)))
@@ -170,42 +181,44 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
             Link::new(if is_leaving { "Keep the node" } else { "End maintenance" }, node.path("/activate")),
         )
         .action(may && !is_leaving, Link::new("Decommission", node.path("/decommission")).danger())
-        .action(
-            may && is_leaving && node.replicas == 0 && node.votes,
-            Link::new("Finish", node.path("/decommission")).primary(),
-        )
+        .action(may && is_empty && node.votes != Some(false), Link::new("Finish", node.path("/decommission")).primary())
+        .action(may && is_empty && !node.is_up, Link::new("Forget", node.path("/forget")).danger())
         .tab(true, Link::new("Status", node.path("")))
         .tab(visit.may(Operation::DescribeConfigs, On::Cluster), Link::new("Settings", node.path("/settings")))
-        .block(summary)
-        .blocks([drives(visit, &node.rows(&figures, "dir")), cores(visit, &node.rows(&figures, "core"))])
-        .attempt(moves);
-    Ok(page.live(figures.is_complete()).reply(visit))
+        .notices(next_step)
+        .block(summary);
+    let page = if node.is_up {
+        page.blocks([drives(visit, &node.rows(&figures, "dir")), cores(visit, &node.rows(&figures, "core"))])
+    } else {
+        page.attempt(absence::partitions_of(visit, node.id).await)
+    };
+    Ok(page.attempt(moves).live(figures.is_complete()).reply(visit))
 }
 
 fn drives(visit: &Visit, rows: &[Row<'_>]) -> Html {
     Table::new("Drives", rows)
         .text("Directory", |row| Cell::code(row.label("dir")))
-        .number("Used", |row| drive_use(row.get("drive_size_bytes"), row.get("drive_free_bytes")))
-        .number("Size", |row| Cell::bytes(row.get("drive_size_bytes")))
-        .number("Replicas", |row| Cell::bytes(row.get("drive_log_bytes")))
-        .number("Written", |row| Cell::byte_rate(row.get("drive_written_bytes_total")))
-        .number("Read", |row| Cell::byte_rate(row.get("drive_read_bytes_total")))
+        .number("Used", |row| drive_use(row.figure("drive_size_bytes"), row.figure("drive_free_bytes")))
+        .number("Size", |row| Cell::bytes(row.figure("drive_size_bytes")))
+        .number("Replicas", |row| Cell::bytes(row.figure("drive_log_bytes")))
+        .number("Written", |row| Cell::byte_rate(row.figure("drive_written_bytes_total")))
+        .number("Read", |row| Cell::byte_rate(row.figure("drive_read_bytes_total")))
         .sorted("directory")
         .section()
-        .empty("No figures", "They appear while the node is up.")
+        .empty("No figures", "The node has not sent any yet.")
         .html(visit)
 }
 
 fn cores(visit: &Visit, rows: &[Row<'_>]) -> Html {
     Table::new("Cores", rows)
         .text("Core", |row| Cell::id(row.label("core").parse::<i64>().ok()))
-        .number("Busy", |row| Cell::share(row.get("core_busy_seconds_total")))
-        .number("Raft groups", |row| Cell::amount(row.get("partitions")))
-        .number("Led", |row| Cell::amount(row.get("leaders")))
-        .number("Connections", |row| Cell::amount(row.get("connections")))
+        .number("Busy", |row| Cell::share(row.figure("core_busy_seconds_total")))
+        .number("Raft groups", |row| Cell::count(row.figure("partitions")))
+        .number("Led", |row| Cell::count(row.figure("leaders")))
+        .number("Connections", |row| Cell::count(row.figure("connections")))
         .sorted("core")
         .section()
-        .empty("No figures", "They appear while the node is up.")
+        .empty("No figures", "The node has not sent any yet.")
         .html(visit)
 }
 
@@ -220,5 +233,5 @@ async fn moves(visit: &Visit, node: Option<i32>) -> Result<Html> {
         .text("From", |it| Cell::text(format::some(&it.from)))
         .text("To", |it| Cell::text(format::some(&it.to)))
         .empty("No replica is moving", "Balancing, a decommission and `thalweg reassign` move replicas.");
-    Ok(table.section().html(visit))
+    Ok(table.section().filtered(!visit.sees_all_topics()).html(visit))
 }

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_model::security::acl::{Operation, ResourceType};
 
 pub(crate) use self::changes::{register, set_level};
@@ -92,7 +93,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let subjects: Vec<String> = get(visit, "subjects?subjectPrefix=:*:".to_owned()).await?;
     let (known, image) = (RefCell::new(HashMap::<&str, (Version, String)>::new()), visit.image());
     let detail = |subject: &String, cell: fn(&Version, &str) -> Cell| {
-        known.borrow().get(subject.as_str()).map_or_else(Cell::none, |(latest, level)| cell(latest, level))
+        known.borrow().get(subject.as_str()).map_or_else(Cell::unknown, |(latest, level)| cell(latest, level))
     };
     let (title, advice) = match is_served(visit) {
         true => {
@@ -110,6 +111,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         })
         .searchable()
         .sorted("subject")
+        .filtered(is_served(visit) && !visit.sees_all_topics())
         .empty(title, advice);
     let details = table.shown(visit).into_iter().map(async |subject| {
         let (latest, level) = tokio::join!(version(visit, subject, "latest"), level(visit, subject));
@@ -127,7 +129,13 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
             may_change && visit.rights.allow_some(Operation::Write, ResourceType::Topic),
             Link::new("Register schema", "register-schema").primary(),
         );
-    Ok(page.block(table.html(visit)).reply(visit))
+    Ok(page.notices(staleness(visit).await).block(table.html(visit)).reply(visit))
+}
+
+/// The registry answers from its memory while its topic has no leader.
+async fn staleness(visit: &Visit) -> Option<Notice> {
+    let is_current = visit.console.figures.has_coordinators(SCHEMAS_TOPIC).await;
+    (!is_current).then(|| Notice::new(Tone::Warn, "The schemas may be out of date.").says("`_schemas` has no leader."))
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
@@ -156,6 +164,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let may = |operation| is_served(visit) && visit.may_change(operation, on);
     let page = Page::new(subject)
         .under(Link::new("Schemas", "schemas"))
+        .notices(staleness(visit).await)
         .action(
             may(Operation::AlterConfigs),
             Link::new("Set compatibility", address("set-compatibility", &[("subject", subject)])),
@@ -181,7 +190,7 @@ async fn differences(visit: &Visit, subject: &str, other: i32, shown: &Version) 
 
 async fn versions(visit: &Visit, subject: &str, numbers: &[i32], shown: &Version) -> Html {
     let known = RefCell::new(HashMap::<i32, Version>::new());
-    let detail = |number: &i32, cell: fn(&Version) -> Cell| known.borrow().get(number).map_or_else(Cell::none, cell);
+    let detail = |number: &i32, cell: fn(&Version) -> Cell| known.borrow().get(number).map_or_else(Cell::unknown, cell);
     let compare = |number: &i32| {
         address(&path(subject), &[("version", &shown.version.to_string()), ("compare", &number.to_string())])
     };

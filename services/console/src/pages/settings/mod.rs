@@ -11,6 +11,7 @@ use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResourc
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as Setting;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use thalweg_text::{rate, time};
 
 pub(crate) use self::node::{alter as alter_node, show as of_node};
 pub(super) use self::topic::with_suggestion;
@@ -20,11 +21,12 @@ use crate::problem::{Problem, Result};
 use crate::ui::{Cell, Field, Html, Link, Table, Tone, format};
 use crate::visit::Visit;
 
-/// Kafka's numbers for the kinds of resource, for two sources of a value, and for the two changes.
+/// Kafka's numbers for the kinds of resource, for three sources of a value, and for the two changes.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const SET_ON_TOPIC: i8 = 1;
 const SET_ON_NODE: i8 = 2;
+const SET_ON_ALL_NODES: i8 = 3;
 const SET: i8 = 0;
 const UNSET: i8 = 1;
 
@@ -46,12 +48,13 @@ impl Owner<'_> {
     }
 }
 
-/// The broker sends no value for a secret.
-async fn describe(visit: &Visit, owner: Owner<'_>) -> Result<Vec<Setting>> {
+/// All settings, or one with the values that it overrides. The broker sends no value for a secret.
+async fn describe(visit: &Visit, owner: Owner<'_>, key: Option<&str>) -> Result<Vec<Setting>> {
     let (kind, name, to) = owner.resource();
     let resource = DescribeConfigsResource::default().with_resource_type(kind).with_resource_name(name);
     let request = DescribeConfigsRequest::default()
-        .with_resources(vec![resource.with_configuration_keys(None)])
+        .with_resources(vec![resource.with_configuration_keys(key.map(|key| vec![text(key)]))])
+        .with_include_synonyms(key.is_some())
         .with_include_documentation(true);
     let result = match visit.client().call(to, &request).await {
         Err(thalweg_client::Error::UnknownBroker { id, .. }) => {
@@ -65,9 +68,9 @@ async fn describe(visit: &Visit, owner: Owner<'_>) -> Result<Vec<Setting>> {
 
 fn source(setting: &Setting) -> Cell {
     match setting.config_source {
-        SET_ON_TOPIC => Cell::badge("This topic", Tone::Good).ranked(0.0),
+        SET_ON_TOPIC => Cell::badge("This topic", Tone::Plain).ranked(0.0),
         SET_ON_NODE => Cell::text("This node").ranked(1.0),
-        3 => Cell::text("All nodes").ranked(1.0),
+        SET_ON_ALL_NODES => Cell::text("All nodes").ranked(1.0),
         4 => Cell::text("The node's file").ranked(1.0),
         _ => Cell::text("Default").ranked(2.0),
     }
@@ -83,13 +86,26 @@ fn gloss(name: &str, value: &str) -> String {
     }
 }
 
+/// Turns `1h` and `10MiB` into the numbers that the broker takes.
+pub(super) fn in_base_unit(key: &str, value: &str) -> String {
+    let number = match key.rsplit('.').next() {
+        _ if !value.ends_with(char::is_alphabetic) => None,
+        Some("ms") => time::parse_duration(value).map(i64::unsigned_abs),
+        Some("bytes") => rate::parse(value).ok(),
+        _ => None,
+    };
+    number.map_or_else(|| value.to_owned(), |number| number.to_string())
+}
+
 /// `form` is the address for changes, if the visitor may make them.
 async fn table(visit: &Visit, owner: Owner<'_>, form: Option<String>) -> Result<Html> {
-    let mut settings = describe(visit, owner).await?;
+    let mut settings = describe(visit, owner, None).await?;
     settings.sort_by(|a, b| (a.config_source, &a.name).cmp(&(b.config_source, &b.name)));
     let value = |it: &Setting| it.value.as_deref().unwrap_or_default().to_owned();
-    let change =
-        |it: &Setting| Some(Link::new("Change", address(form.as_ref()?, &[("key", &it.name), ("value", &value(it))])));
+    let change = |it: &Setting| {
+        let reach = if it.config_source == SET_ON_NODE { "node" } else { "" };
+        Some(Link::new("Change", address(form.as_ref()?, &[("key", &it.name), ("value", &value(it)), ("for", reach)])))
+    };
     let table = Table::new("Settings", &settings)
         .text("Setting", |it| {
             Cell::code(it.name.as_str()).note(it.documentation.as_deref().unwrap_or_default().replace('`', ""))
@@ -106,42 +122,61 @@ async fn table(visit: &Visit, owner: Owner<'_>, form: Option<String>) -> Result<
     Ok(table.searchable().html(visit))
 }
 
+/// A value in a sentence.
+fn described(key: &str, value: &str) -> String {
+    match gloss(key, value) {
+        gloss if gloss.is_empty() => format!("`{value}`"),
+        gloss => format!("`{value}` ({gloss})"),
+    }
+}
+
 /// One setting, as a form has it.
-#[derive(Clone, Copy)]
 struct Change<'a> {
     key: &'a str,
     /// `None` for the default.
-    value: Option<&'a str>,
+    value: Option<String>,
 }
 
 impl<'a> Change<'a> {
     fn fields(unset: &str) -> [Field; 3] {
-        [Field::text("key", "Setting").required(), Field::text("value", "Value"), Field::check("unset", unset)]
+        let value = Field::text("value", "Value").hint("A time can be like `12h` or `7d`, and a size like `10GiB`.");
+        [Field::text("key", "Setting").required(), value, Field::check("unset", unset)]
     }
 
     fn of(visit: &'a Visit) -> Result<Self> {
-        let value = visit.form.raw("value").unwrap_or_default().trim();
-        Ok(Self { key: visit.form.required("key")?, value: visit.form.get("unset").is_none().then_some(value) })
+        let key = visit.form.required("key")?;
+        let value = in_base_unit(key, visit.form.get("value").unwrap_or_default());
+        Ok(Self { key, value: visit.form.get("unset").is_none().then_some(value) })
     }
 
-    /// "from … to …"
-    fn words(self, before: Option<&str>, default: &str) -> String {
-        let described = |value: &str| match gloss(self.key, value) {
-            gloss if gloss.is_empty() => format!("`{value}`"),
-            gloss => format!("`{value}` ({gloss})"),
+    /// The value that holds now, and the one that holds after this change in the layer `source`.
+    fn effect(&self, setting: &Setting, source: i8) -> [String; 2] {
+        // A default may have another name and unit, such as `log.retention.hours`.
+        let layers = setting.synonyms.iter().filter_map(|it| Some((it.source, it.name.as_str(), it.value.as_deref()?)));
+        let first = |source_min: i8| match layers.clone().find(|(source, ..)| *source >= source_min) {
+            Some((_, name, value)) if name == self.key => Some(described(name, value)),
+            Some((_, name, value)) => Some(format!("{} of `{name}`", described(name, value))),
+            None => None,
         };
-        format!(
-            "from {} to {}",
-            before.map_or_else(|| "no value".to_owned(), described),
-            self.value.map_or_else(|| default.to_owned(), described)
-        )
+
+        let own = setting.value.as_deref().map(|value| described(self.key, value));
+        let before = own.or_else(|| first(0)).unwrap_or_else(|| "no value".to_owned());
+        let after = match &self.value {
+            _ if setting.config_source < source => before.clone(),
+            Some(value) => described(self.key, value),
+            None if setting.config_source > source => before.clone(),
+            None => first(source + 1).unwrap_or_else(|| "its default".to_owned()),
+        };
+        [before, after]
     }
 
-    fn may_delete_records(self, before: Option<&str>) -> bool {
+    fn may_delete_records(&self, before: Option<&str>) -> bool {
         let limit =
             |value: Option<&str>| value?.parse::<i64>().ok().map(|limit| if limit < 0 { i64::MAX } else { limit });
         match self.key.trim_start_matches("log.") {
-            "thalweg.retention.paused" | "remote.storage.enable" => before == Some("true") && self.value != before,
+            "thalweg.retention.paused" | "remote.storage.enable" => {
+                before == Some("true") && self.value.as_deref() != before
+            }
             "cleanup.policy" => true,
             "retention.bytes"
             | "delete.retention.ms"
@@ -150,7 +185,7 @@ impl<'a> Change<'a> {
             | "min.compaction.lag.ms"
             | "cleaner.min.compaction.lag.ms"
             | "thalweg.remote.cut.retention.ms" => {
-                limit(self.value).zip(limit(before)).is_none_or(|(after, before)| after < before)
+                limit(self.value.as_deref()).zip(limit(before)).is_none_or(|(after, before)| after < before)
             }
             _ => false,
         }
@@ -158,8 +193,8 @@ impl<'a> Change<'a> {
 }
 
 /// The stored records that the change would expire.
-async fn forecast(visit: &Visit, owner: Owner<'_>, Change { key, value }: Change<'_>) -> Losses {
-    let changes = [expiry::Change { key: key.to_owned(), value: value.map(str::to_owned) }];
+async fn forecast(visit: &Visit, owner: Owner<'_>, Change { key, value }: &Change<'_>) -> Losses {
+    let changes = [expiry::Change { key: (*key).to_owned(), value: value.clone() }];
     let mut client = visit.client();
     let now_ms = crate::now_ms();
     match owner {
@@ -169,13 +204,13 @@ async fn forecast(visit: &Visit, owner: Owner<'_>, Change { key, value }: Change
     }
 }
 
-async fn send(visit: &Visit, owner: Owner<'_>, change: Change<'_>, only_validates: bool) -> Result<()> {
+async fn send(visit: &Visit, owner: Owner<'_>, change: &Change<'_>, only_validates: bool) -> Result<()> {
     let Change { key, value } = change;
     let (kind, name, to) = owner.resource();
     let change = AlterableConfig::default()
         .with_name(text(key))
         .with_config_operation(if value.is_some() { SET } else { UNSET })
-        .with_value(value.map(text));
+        .with_value(value.as_deref().map(text));
     let resource = AlterConfigsResource::default().with_resource_type(kind).with_resource_name(name);
     let request = IncrementalAlterConfigsRequest::default()
         .with_resources(vec![resource.with_configs(vec![change])])

@@ -1,10 +1,14 @@
 //! A node's settings, and changes for it or for all nodes.
 
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
 use thalweg_model::security::acl::Operation;
 
-use super::{Change, Owner, describe, forecast, send, table};
+use super::{Change, Owner, SET_ON_ALL_NODES, SET_ON_NODE, describe, forecast, send, table};
 use crate::http::Reply;
 use crate::problem::{Problem, Result};
+use crate::ui::format::some;
 use crate::ui::{Command, Done, Field, Form, Link, Page, Plan};
 use crate::visit::{On, Visit};
 
@@ -36,8 +40,9 @@ pub(crate) async fn alter(visit: &Visit) -> Result<Reply> {
 }
 
 async fn plan(visit: &Visit, id: i32) -> Result<Plan<'_>> {
-    let change @ Change { key, value } = Change::of(visit)?;
-    let of_node = describe(visit, Owner::Node(id)).await?;
+    let change = Change::of(visit)?;
+    let key = change.key;
+    let of_node = describe(visit, Owner::Node(id), None).await?;
     let Some(setting) = of_node.iter().find(|setting| setting.name.as_str() == key) else {
         return Err(Problem::unknown("setting", key, of_node.iter().map(|setting| setting.name.as_str())));
     };
@@ -47,33 +52,51 @@ async fn plan(visit: &Visit, id: i32) -> Result<Plan<'_>> {
     }
 
     let is_for_all = visit.form.get("for") != Some("node");
-    let (owner, whose) =
-        if is_for_all { (Owner::AllNodes, "all nodes".to_owned()) } else { (Owner::Node(id), format!("node {id}")) };
-    send(visit, owner, change, true).await?;
-    let before = describe(visit, owner)
-        .await?
-        .into_iter()
-        .find(|setting| setting.name.as_str() == key)
-        .and_then(|setting| setting.value);
+    let (owner, nodes) = if is_for_all {
+        (Owner::AllNodes, visit.image().brokers.keys().copied().collect())
+    } else {
+        (Owner::Node(id), vec![id])
+    };
+    send(visit, owner, &change, true).await?;
+    let (effects, may_delete) =
+        effects(visit, &change, &nodes, if is_for_all { SET_ON_ALL_NODES } else { SET_ON_NODE }).await;
+    // The form names none of the topics that a default reaches.
+    let losses = forecast(visit, owner, &change).await;
 
     let target = if is_for_all { "default".to_owned() } else { id.to_string() };
-    let command = match value {
+    let command = match &change.value {
         Some(value) => Command::new("config set broker").operand(target).operand(format!("{key}={value}")),
         None => Command::new("config unset broker").operand(target).operand(key),
     };
     let apply =
-        async move { send(visit, owner, change, false).await.map(|()| Done::new(format!("`{key}` is changed."))) };
-    let plan = Plan::new(command, apply)
-        .effect(format!(
-            "`{key}` for {whose} changes {}, without a restart.",
-            change.words(before.as_deref(), "no value")
-        ))
-        .effect("A value for one node goes before that for all nodes, and both go before the node's file.");
-    // The form names none of the topics that a default reaches.
-    let plan = plan.losses(forecast(visit, owner, change).await);
-    Ok(if change.may_delete_records(before.as_deref()) {
+        async move { send(visit, owner, &change, false).await.map(|()| Done::new(format!("`{key}` is changed."))) };
+    let plan = Plan::new(command, apply).effects(effects).effect("No node needs a restart.").losses(losses);
+    Ok(if may_delete {
         plan.effect("Records and restore points that are then no longer kept are deleted for good.").confirms(key)
     } else {
         plan
     })
+}
+
+/// One sentence for the nodes with the same values, and whether any node may keep less afterwards.
+async fn effects(visit: &Visit, change: &Change<'_>, nodes: &[i32], source: i8) -> (Vec<String>, bool) {
+    let key = change.key;
+    let described = join_all(nodes.iter().map(|node| describe(visit, Owner::Node(*node), Some(key)))).await;
+
+    let mut by_effect = BTreeMap::<String, Vec<i32>>::new();
+    let mut may_delete = false;
+    for (node, settings) in nodes.iter().zip(described) {
+        let setting = settings.ok().and_then(|mut settings| settings.pop());
+        may_delete |= change.may_delete_records(setting.as_ref().and_then(|setting| setting.value.as_deref()));
+        let effect = match setting.map(|setting| (setting.config_source < source, change.effect(&setting, source))) {
+            None => "is unknown, for lack of an answer".to_owned(),
+            Some((true, [own, _])) => format!("stays {own}, because the node's own value goes first"),
+            Some((_, [before, after])) if before == after => format!("stays {before}"),
+            Some((_, [before, after])) => format!("changes from {before} to {after}"),
+        };
+        by_effect.entry(effect).or_default().push(*node);
+    }
+
+    let sentences = by_effect.into_iter().map(|(effect, nodes)| format!("On node {}, `{key}` {effect}.", some(nodes)));
+    (sentences.collect(), may_delete)
 }

@@ -4,7 +4,7 @@ use thalweg_model::config::tables::topic_keys;
 use thalweg_model::security::acl::Operation;
 use thalweg_text::near::suggestion;
 
-use super::{Change, Owner, describe, forecast, send, table};
+use super::{Change, Owner, SET_ON_TOPIC, describe, forecast, send, table};
 use crate::http::Reply;
 use crate::pages::topics::{page, path};
 use crate::problem::{Problem, Result};
@@ -29,23 +29,23 @@ pub(crate) async fn alter(visit: &Visit) -> Result<Reply> {
     let name = &*topic.name;
     let plan = async {
         let owner = Owner::Topic(name);
-        let change @ Change { key, value } = Change::of(visit)?;
-        send(visit, owner, change, true).await.map_err(|problem| with_suggestion(problem, [key].into_iter()))?;
-        let before =
-            describe(visit, owner).await?.into_iter().find(|it| it.name.as_str() == key).and_then(|it| it.value);
+        let change = Change::of(visit)?;
+        let key = change.key;
+        send(visit, owner, &change, true).await.map_err(|problem| with_suggestion(problem, [key].into_iter()))?;
+        let setting = describe(visit, owner, Some(key)).await?.pop().unwrap_or_default();
+        let [before, after] = change.effect(&setting, SET_ON_TOPIC);
+        let may_delete = change.may_delete_records(setting.value.as_deref());
+        let forecast = losses::table(visit, &forecast(visit, owner, &change).await);
 
         let command = Command::new("topic alter")
             .operand(name)
-            .option("--set", value.map(|value| format!("{key}={value}")))
-            .option("--unset", value.is_none().then_some(key));
+            .option("--set", change.value.as_ref().map(|value| format!("{key}={value}")))
+            .option("--unset", change.value.is_none().then_some(key));
         let apply =
-            async move { send(visit, owner, change, false).await.map(|()| Done::new(format!("`{key}` is changed."))) };
-        let plan = Plan::new(command, apply).effect(format!(
-            "`{key}` of `{name}` changes {}.",
-            change.words(before.as_deref(), "the cluster's default")
-        ));
-        let plan = plan.forecast(losses::table(visit, &forecast(visit, owner, change).await));
-        Ok(if change.may_delete_records(before.as_deref()) {
+            async move { send(visit, owner, &change, false).await.map(|()| Done::new(format!("`{key}` is changed."))) };
+        let plan = Plan::new(command, apply).effect(format!("`{key}` of `{name}` changes from {before} to {after}."));
+        let plan = plan.forecast(forecast);
+        Ok(if may_delete {
             plan.effect("Records that the topic then no longer keeps are deleted for good.").confirms(name)
         } else {
             plan

@@ -16,7 +16,7 @@ use thalweg_text::time::format_ms;
 use super::{link, path};
 use crate::http::Reply;
 use crate::pages::groups::has_all_readers;
-use crate::pages::settings::with_suggestion;
+use crate::pages::settings::{in_base_unit, with_suggestion};
 use crate::problem::{Problem, Result};
 use crate::ui::format::{self, count};
 use crate::ui::{Cell, Command, Done, Field, Form, Link, Notice, Plan, Table, Tone};
@@ -28,8 +28,9 @@ const ELECTION_WAIT_MAX: Duration = Duration::from_secs(3);
 pub(crate) async fn create(visit: &Visit) -> Result<Reply> {
     let plan = async {
         let (name, settings) = (visit.form.required("name")?, visit.form.pairs("settings")?);
+        let settings: Vec<_> = settings.into_iter().map(|(key, value)| (key, in_base_unit(key, value))).collect();
         let (partitions, replicas) = (visit.form.number::<i32>("partitions")?, visit.form.number::<i16>("replicas")?);
-        let config = |(key, value): &(&str, &str)| {
+        let config = |(key, value): &(&str, String)| {
             CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
         };
         let topic = CreatableTopic::default()
@@ -68,7 +69,7 @@ pub(crate) async fn create(visit: &Visit) -> Result<Reply> {
         .field(Field::number("replicas", "Replicas").hint("Of each partition. Empty for the cluster's default."))
         .field(
             Field::area("settings", "Settings")
-                .hint("One on each line, such as `retention.ms=86400000` or `cleanup.policy=compact`."),
+                .hint("One on each line, such as `retention.ms=1d` or `cleanup.policy=compact`."),
         )
         .run(visit, plan)
         .await
@@ -158,10 +159,8 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
                 (Until { unix_ms: Some(unix_ms), ..Until::default() }, format!("@{}", format_ms(unix_ms)))
             }
         };
-        let named = visit
-            .form
-            .get("partitions")
-            .map_or_else(|| name.to_owned(), |list| format!("{name}:{}", list.replace(' ', "")));
+        let partitions: Vec<_> = visit.form.partitions("partitions")?.iter().map(i32::to_string).collect();
+        let named = if partitions.is_empty() { name.to_owned() } else { format!("{name}:{}", partitions.join(",")) };
         let mut client = visit.client();
         let found = scope::parse(&named).map_err(Problem::invalid)?.look_up(&mut client).await?;
         let mut cuts = trim::plan(&mut client, &found, until).await?;
@@ -177,9 +176,10 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
             .top(100)
             .html(visit);
         let done = Done::new(format!("Deleted {offsets} of `{name}`."));
-        let apply = async move { Ok(trim::delete(&mut client, name, &cuts, TIMEOUT_MS).await.map(|()| done)?) };
+        let apply = async move { Ok(trim::delete(&mut client, &found, &cuts, TIMEOUT_MS).await.map(|()| done)?) };
         Ok(Plan::new(Command::new("topic trim").operand(named).option("--before", [before]), apply)
             .effect(format!("The records at {offsets} of `{name}` are deleted for good."))
+            .effects(until.unix_ms.map(|unix_ms| format!("Those from {} UTC on stay.", format::time(unix_ms))))
             .effects(until.end.then_some("Records that arrive after this review stay."))
             .details([table])
             .confirms(name))
@@ -190,7 +190,7 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
             "Delete the records",
             [("time", "before a time"), ("offset", "before an offset"), ("end", "all of them")],
         ))
-        .field(Field::text("at", "Time or offset").hint("Such as `2026-11-20 07:00` in UTC, or `-7d` for a week ago."))
+        .field(Field::text("at", "Time or offset").hint("Such as `2026-11-20 07:00` in UTC, or `7d` for a week ago."))
         .field(Field::text("partitions", "Partitions").hint("Such as `0,2`. Empty for all."))
         .run(visit, plan)
         .await

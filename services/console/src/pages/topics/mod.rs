@@ -19,7 +19,7 @@ use crate::figures::{Latest, Row, Sheet};
 use crate::http::Reply;
 use crate::params;
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Html, Link, Notice, Page, Table, Tone, facts, format};
+use crate::ui::{Cell, Figure, Html, Link, Notice, Page, Table, Tone, facts, format};
 use crate::visit::{On, Visit};
 
 pub(crate) fn path(topic: &str, rest: &str) -> String {
@@ -68,8 +68,8 @@ pub(crate) fn page(visit: &Visit, topic: &Topic) -> Page {
 }
 
 /// The replicas of a node that is down or silent are missing from it.
-pub(super) fn size(figures: &Latest<Sheet>, bytes: Option<f64>) -> Cell {
-    Cell::bytes(bytes).at_least_unless(figures.has_all_replicas() || figures.is_pending())
+pub(super) fn size(figures: &Latest<Sheet>, bytes: Figure) -> Cell {
+    Cell::bytes(bytes.at_least_unless(figures.has_all_replicas()))
 }
 
 fn status(figures: &Latest<Sheet>, row: Row<'_>) -> Cell {
@@ -95,25 +95,21 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let with_internal = visit.query.get("internal").is_some();
     let (figures, topics) = (visit.console.figures.topics.latest().await, visible(visit, with_internal));
     let rows: Vec<_> = topics.iter().map(|topic| (topic, figures.row(&[&topic.name]))).collect();
-    let advice = if may_create(visit) {
-        "Choose Create topic, or run `thalweg topic create greetings`."
-    } else {
-        "Topics appear here once you may describe them."
-    };
     let (label, toggled) = if with_internal { ("Hide internal topics", "") } else { ("Show internal topics", "1") };
     let table = Table::new("Topics", &rows)
         .text("Topic", |(topic, _)| cell(visit, &topic.name))
         .sortable("State", |(_, row)| status(&figures, *row))
-        .number("Partitions", |(topic, _)| Cell::count(topic.partitions.len()))
-        .number("Replicas", |(topic, _)| Cell::count(replication_factor(topic)))
-        .number("Size", |(_, row)| size(&figures, row.get("topic_size_bytes")))
-        .number("Records/s", |(_, row)| Cell::amount(row.get("topic_produced_records_total")))
-        .number("In", |(_, row)| Cell::byte_rate(row.get("topic_produced_bytes_total")))
-        .number("Out", |(_, row)| Cell::byte_rate(row.get("topic_fetched_bytes_total")))
+        .number("Partitions", |(topic, _)| Cell::count(Figure::count(topic.partitions.len())))
+        .number("Replicas", |(topic, _)| Cell::count(Figure::count(replication_factor(topic))))
+        .number("Size", |(_, row)| size(&figures, row.figure("topic_size_bytes")))
+        .number("Records/s", |(_, row)| Cell::count(row.figure("topic_produced_records_total")))
+        .number("In", |(_, row)| Cell::byte_rate(row.figure("topic_produced_bytes_total")))
+        .number("Out", |(_, row)| Cell::byte_rate(row.figure("topic_fetched_bytes_total")))
         .searchable()
         .sorted("topic")
         .link(Some(Link::new(label, visit.query.with(&[("internal", toggled), ("page", "")]).at("topics"))))
-        .empty("No topics yet", advice);
+        .empty("No topics yet", "Choose Create topic, or run `thalweg topic create greetings`.")
+        .filtered(!visit.sees_all_topics());
     let page = Page::new("Topics").action(may_create(visit), Link::new("Create topic", "create-topic").primary());
     Ok(page.notices(figures.gaps()).block(table.html(visit)).live(figures.is_complete()).reply(visit))
 }
@@ -123,14 +119,14 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let (name, on) = (&*topic.name, On::Topic(&topic.name));
     let (figures, partitions) = tokio::join!(visit.console.figures.topics.latest(), partitions(visit, &topic));
     let row = figures.row(&[name]);
-    let records = row.get("topic_produced_records_total").map(|rate| format!("{} records/s", format::amount(rate)));
     let summary = facts([
         ("State", status(&figures, row)),
-        ("Partitions", Cell::count(topic.partitions.len())),
-        ("Replicas", Cell::count(replication_factor(&topic))),
-        ("Size", size(&figures, row.get("topic_size_bytes")).note("in all replicas")),
-        ("In", Cell::byte_rate(row.get("topic_produced_bytes_total")).note(records.unwrap_or_default())),
-        ("Out", Cell::byte_rate(row.get("topic_fetched_bytes_total"))),
+        ("Partitions", Cell::count(Figure::count(topic.partitions.len()))),
+        ("Replicas", Cell::count(Figure::count(replication_factor(&topic)))),
+        ("Size", size(&figures, row.figure("topic_size_bytes")).note("in all replicas")),
+        ("In", Cell::byte_rate(row.figure("topic_produced_bytes_total"))),
+        ("Records/s", Cell::count(row.figure("topic_produced_records_total"))),
+        ("Out", Cell::byte_rate(row.figure("topic_fetched_bytes_total"))),
     ]);
     let may = |operation| !is_internal(&topic) && visit.may_change(operation, on);
     let page = page(visit, &topic)
@@ -169,21 +165,24 @@ async fn partitions(visit: &Visit, topic: &Topic) -> Result<Vec<Html>> {
         .sortable("Leader", |it| Cell::id(it.leader))
         .extra("Replicas", |it| Cell::text(format::some(&it.replicas)))
         .extra("In sync", |it| Cell::text(format::some(&it.in_sync)))
-        .number("First offset", |it| Cell::id(extent(it).map(|(start, _)| start)))
-        .number("End offset", |it| Cell::id(extent(it).map(|(_, end)| end)));
+        .number("First offset", |it| Cell::offset(extent(it).map(|(start, _)| start)))
+        .number("End offset", |it| Cell::offset(extent(it).map(|(_, end)| end)));
     if let Some(sizes) = &sizes {
-        table = table.number("Size", |it| Cell::bytes(sizes.on_leader(&topic.name, it).map(|size| size as f64)));
+        table = table
+            .number("Size", |it| Cell::bytes(sizes.on_leader(&topic.name, it).map_or(Figure::Unknown, Figure::count)));
     }
     if !remote.is_empty() {
         table = table
-            .number("In the store", |it| Cell::bytes(in_store(it).map(|it| it.remote_bytes as f64)))
-            .number("First local offset", |it| Cell::id(in_store(it).map(|it| it.local_start)));
+            .number("In the store", |it| {
+                Cell::bytes(in_store(it).map_or(Figure::Unknown, |it| Figure::count(it.remote_bytes)))
+            })
+            .number("First local offset", |it| Cell::offset(in_store(it).map(|it| it.local_start)));
     }
     let failure = offsets.as_ref().err().map(|problem| Notice::from(problem).html());
     Ok(failure.into_iter().chain([table.sorted("partition").html(visit)]).collect())
 }
 
-fn partition_status(topic: &Topic, partition: &Partition) -> Cell {
+pub(super) fn partition_status(topic: &Topic, partition: &Partition) -> Cell {
     let info = usize::try_from(partition.index).ok().and_then(|index| topic.partitions.get(index));
     let adding = info.map_or(0, |info| info.adding.len());
     if partition.leader.is_none() {
@@ -203,7 +202,7 @@ pub(crate) async fn consumers(visit: &Visit) -> Result<Reply> {
     let rows: Vec<_> = figures.rows().filter(is_shown).collect();
     let table = Table::new("Groups", &rows)
         .text("Group", |row| groups::cell(row.label("group")))
-        .number("Members", |row| Cell::amount(figures.row(&["", row.label("group")]).get("group_members")))
+        .number("Members", |row| Cell::count(figures.row(&["", row.label("group")]).figure("group_members")))
         .number("Lag", |row| groups::Total::in_topic(&figures, row).lag())
         .number("Behind by", |row| groups::Total::in_topic(&figures, row).age())
         .searchable()
@@ -212,6 +211,7 @@ pub(crate) async fn consumers(visit: &Visit) -> Result<Reply> {
             if figures.value.is_some() { "No group reads this topic" } else { "Measuring…" },
             "A group appears here once it has committed an offset.",
         )
+        .filtered(!visit.sees_all(On::Group))
         .whole(figures.is_pending() || groups::has_all_readers(&figures));
     Ok(page(visit, &topic).notices(figures.gaps()).block(table.html(visit)).live(figures.is_complete()).reply(visit))
 }

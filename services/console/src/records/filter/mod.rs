@@ -29,6 +29,17 @@ impl Search {
         Filter::parse(text, now_ms).map(|_| Self { text: text.to_owned(), now_ms })
     }
 
+    /// The comparison that text such as `total > 100` probably means. It is searched for as it is.
+    pub(super) fn as_comparison(&self) -> Option<String> {
+        let comparison = format!("value.{}", self.text);
+        let is_filter = Filter::parse(&comparison, self.now_ms).is_ok_and(|it| !matches!(it, Filter::Anywhere(_)));
+        (self.is_text() && is_filter).then_some(comparison)
+    }
+
+    pub(super) fn is_text(&self) -> bool {
+        matches!(self.filter(), Filter::Anywhere(_))
+    }
+
     pub(super) fn filter(&self) -> Filter {
         Filter::parse(&self.text, self.now_ms).expect("it was parsed before")
     }

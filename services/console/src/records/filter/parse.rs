@@ -129,7 +129,7 @@ impl<'a> Parser<'a> {
             None => (self.run(|it| !it.is_whitespace() && it != ')').ok_or("a value")?.to_owned(), false),
         };
         let literal = match field {
-            Field::Timestamp => thalweg_text::time::parse(&text, self.now_ms)
+            Field::Timestamp => thalweg_text::time::parse(&(text + self.clock()), self.now_ms)
                 .map(|ms| Literal::new(&ms.to_string(), false))
                 .ok_or("a time"),
             Field::Partition | Field::Offset => {
@@ -139,6 +139,15 @@ impl<'a> Parser<'a> {
         };
         let filter = Filter::Compare(field, operator, literal.inspect_err(|_| self.rest = before)?);
         Ok(if is_negated { Filter::Not(Box::new(filter)) } else { filter })
+    }
+
+    /// The time of day after a date, with its space, as the list prints it.
+    fn clock(&mut self) -> &'a str {
+        let after = self.rest.strip_prefix(' ').filter(|after| after.starts_with(|it: char| it.is_ascii_digit()));
+        let length = after.map_or(0, |after| 1 + after.find([' ', ')']).unwrap_or(after.len()));
+        let (clock, rest) = self.rest.split_at(length);
+        self.rest = rest;
+        clock
     }
 
     fn field(&mut self) -> Parsed<Field> {

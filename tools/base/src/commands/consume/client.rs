@@ -36,12 +36,16 @@ const OUTPUT_SIZE_BYTES: usize = 64 << 10;
 
 pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Result<(), Failure> {
     let overrides = Overrides::parse(&arguments.property)?;
-    let mut consumer = consumer(global, arguments, &overrides)?;
+    let mut cluster = Cluster::connect_with(global, &overrides)?;
+    let selection = select(&mut cluster, arguments)?;
+    let partitions = selection.topics.iter().map(|topic| (topic.name.clone(), topic.partitions.len())).collect();
+    let mut consumer = consumer(cluster, selection, arguments, &overrides)?;
     let decoder = Decoder::new(global, &arguments.schemas, &overrides, &show)?;
     let mut printer = Printer {
         arguments,
         show,
         decoder,
+        partitions,
         count: 0,
         size_bytes: 0,
         out: Vec::new(),
@@ -56,9 +60,12 @@ pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Res
     printer.decoder.as_ref().map_or(Ok(()), Decoder::finish)
 }
 
-fn consumer(global: &Global, arguments: &Arguments, overrides: &Overrides) -> Result<Consumer, Failure> {
-    let mut cluster = Cluster::connect_with(global, overrides)?;
-    let selection = select(&mut cluster, arguments)?;
+fn consumer(
+    cluster: Cluster,
+    selection: Selection,
+    arguments: &Arguments,
+    overrides: &Overrides,
+) -> Result<Consumer, Failure> {
     let until = arguments.until.unwrap_or_default();
     let mut base = Config {
         reset: arguments.group.is_some().then_some(arguments.from),
@@ -102,6 +109,8 @@ struct Printer<'a> {
     arguments: &'a Arguments,
     show: Show,
     decoder: Option<Decoder>,
+    /// Their number in each topic, at the start.
+    partitions: BTreeMap<String, usize>,
     count: u64,
     size_bytes: u64,
     out: Vec<u8>,
@@ -174,7 +183,8 @@ impl Printer<'_> {
     }
 
     fn add(&mut self, Origin { topic, partition }: Origin<'_>, record: &Record) -> Result<(), Failure> {
-        let mut message = Message { topic, partition, record, decoded: None };
+        let topic_partitions = self.partitions.get(topic).copied();
+        let mut message = Message { topic, partition, topic_partitions, record, decoded: None };
         message.decoded = self.decoder.as_mut().map(|decoder| decoder.decode(&message)).transpose()?;
         match self.unwritten.last_mut().filter(|last| last.0 == topic && last.1 == partition) {
             Some(last) => last.2 = record.offset.0,

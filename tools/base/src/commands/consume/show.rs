@@ -17,6 +17,8 @@ use super::format::{self, Format};
 pub(super) struct Message<'a> {
     pub(super) topic: &'a str,
     pub(super) partition: i32,
+    /// `None` for a topic that was created during the read.
+    pub(super) topic_partitions: Option<usize>,
     pub(super) record: &'a records::Record,
     /// `None` without `--decode`.
     pub(super) decoded: Option<Decoded>,
@@ -115,6 +117,7 @@ impl Show {
             key: self.side(message.record.key.as_deref(), key),
             value: self.side(message.record.value.as_deref(), value),
             headers: headers.map(|(key, value)| Header { key, value: self.payload(value.as_deref()) }).collect(),
+            topic_partitions: message.topic_partitions,
         };
         // The decoder's JSON is valid.
         if let Ok(line) = record.to_line() {

@@ -11,6 +11,7 @@ use std::sync::Once;
 use thalweg_text::files::unicode::{self, Content};
 use thalweg_text::files::{Options, Record, csv, json};
 
+use super::intake::Gate;
 use super::schemas::Schemas;
 use super::{Arguments, lines, record};
 use crate::failure::Failure;
@@ -68,11 +69,8 @@ impl<'a> Input<'a> {
         self.file.is_none() || self.extent.is_some()
     }
 
-    /// The records from the start. Each has passed `check`, and a failure names its place.
-    pub(super) fn records(
-        &self,
-        check: impl Fn(&Record) -> Result<(), Failure>,
-    ) -> Result<impl Iterator<Item = Result<Record, Failure>>, Failure> {
+    /// The records from the start. Each has passed the gate unless `--skip` leaves it out, and a failure names its place.
+    pub(super) fn records(&self, gate: &Gate) -> Result<impl Iterator<Item = Result<Record, Failure>>, Failure> {
         let unread_bytes = Rc::new(Cell::new(RECORD_SIZE_MAX_BYTES));
         let (records, place): (Records<'_>, _) = match &self.file {
             None => {
@@ -86,10 +84,11 @@ impl<'a> Input<'a> {
                 (records.map_err(|failure| failure.context(&name))?, format!("{name}: {unit}"))
             }
         };
-        Ok(records.map(move |(number, record)| {
+        Ok(records.zip(1..).map(move |((number, record), count)| {
             unread_bytes.set(RECORD_SIZE_MAX_BYTES);
             let record = record.and_then(|record| self.schemas.encode(record, self.arguments));
-            let record = record.and_then(|record| check(&record).map(|()| record));
+            let record =
+                if count > self.arguments.skip { record.and_then(|record| gate.admit(record)) } else { record };
             record.map_err(|failure| failure.context(format_args!("{place} {number}")))
         }))
     }

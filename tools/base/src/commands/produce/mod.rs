@@ -2,22 +2,25 @@
 
 mod delivery;
 mod input;
+mod intake;
 mod lines;
 mod record;
 mod schemas;
 
 use std::path::{Path, PathBuf};
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use thalweg_admin::scope::check_partitions;
-use thalweg_client::metadata::Topic;
 use thalweg_client::producer::{Config, NewRecord, Producer};
 use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_protocol::{TimestampMs, records};
+use thalweg_text::files::intake::Placement;
 use thalweg_text::files::{Options, Record};
 
 use crate::client::{Overrides, property};
 use crate::cluster::Cluster;
+use crate::consent::Accept;
 use crate::encoding::Encoding;
 use crate::failure::Failure;
 use crate::global::Global;
@@ -27,6 +30,7 @@ use crate::time;
 
 use delivery::Summary;
 use input::Input;
+use intake::Gate;
 use schemas::Schemas;
 
 /// Each VALUE is one record. Without VALUEs, each line of stdin or of --file is one record.
@@ -81,7 +85,7 @@ pub struct Arguments {
     /// Leave out the first N records, to continue after a failure
     #[arg(long, value_name = "N", default_value_t = 0)]
     skip: u64,
-    /// The timestamp of every record, such as 2026-11-20T07:00:00Z or Unix milliseconds
+    /// The timestamp of every record, such as `now`, 2026-11-20T07:00:00Z or Unix milliseconds
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = timestamp)]
     timestamp: Option<i64>,
     /// The key of every record
@@ -96,6 +100,11 @@ pub struct Arguments {
     /// Write to this partition, regardless of the key
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
+    /// With --json-lines: `auto` keeps a record's partition, unless its topic had another number of them
+    #[arg(long, value_name = "HOW", default_value = "auto", conflicts_with = "partition", value_parser = placement())]
+    partitions: Placement,
+    #[command(flatten)]
+    accept: Accept,
     /// Keys and values are given in this encoding
     #[arg(long, value_enum, default_value_t)]
     bytes: Encoding,
@@ -175,6 +184,11 @@ fn delimiter(text: &str) -> Result<u8, String> {
     Ok(byte)
 }
 
+fn placement() -> impl TypedValueParser<Value = Placement> {
+    let names = PossibleValuesParser::new(Placement::ALL.map(Placement::name));
+    names.map(|name| Placement::named(&name).unwrap_or_default())
+}
+
 fn timestamp(text: &str) -> Result<i64, &'static str> {
     time::parse(text, time::now_ms()).filter(|ms| *ms >= 0).ok_or("expected a time such as 2026-11-20T07:00:00Z")
 }
@@ -194,9 +208,11 @@ pub fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     if input.is_terminal() && !arguments.quiet {
         progress::note("one record per line; Ctrl-D ends");
     }
-    let records_max = check_all(&input, &topic, arguments).map_err(|failure| failure.also("nothing was written"))?;
-    let mut producer = Producer::start(cluster.into_client(), &topic, overrides.producer(&config(global, arguments))?);
-    let sent = send_all(&mut producer, &input, arguments, records_max);
+    let config = overrides.producer(&config(global, arguments))?;
+    let gate = Gate::look_up(&mut cluster, &topic, arguments, &config, input.is_repeatable());
+    let records_max = check_all(&input, &gate, arguments).map_err(|failure| failure.also("nothing was written"))?;
+    let mut producer = Producer::start(cluster.into_client(), &topic, config);
+    let sent = send_all(&mut producer, &input, &gate, arguments, records_max);
     let deliveries = producer.finish();
     // A refused batch comes before a mistake that was read after it.
     let outcome = delivery::check(&deliveries, &arguments.topic, global).and(sent);
@@ -208,13 +224,13 @@ pub fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 /// Reads a file once without sending, so that a mistake in it writes nothing. Returns the number of records to send.
-fn check_all(input: &Input<'_>, topic: &Topic, arguments: &Arguments) -> Result<u64, Failure> {
+fn check_all(input: &Input<'_>, gate: &Gate, arguments: &Arguments) -> Result<u64, Failure> {
     if !input.is_repeatable() || arguments.whole {
         return Ok(u64::MAX);
     }
     let mut progress = Progress::new("records checked", input.size_bytes(), !arguments.quiet);
     let (mut all, mut until_last_value, mut size_bytes) = (0, 0, 0);
-    for record in input.records(|record| check_partition(topic, record))? {
+    for record in input.records(gate)? {
         let record = record?;
         all += 1;
         size_bytes += record.size_bytes();
@@ -233,11 +249,6 @@ fn check_all(input: &Input<'_>, topic: &Topic, arguments: &Arguments) -> Result<
         progress::note(format!("ignoring {} at the end; --raw sends all", count(all - until_last_value, "empty line")));
     }
     Ok(until_last_value)
-}
-
-fn check_partition(topic: &Topic, record: &Record) -> Result<(), Failure> {
-    let is_beyond = |index: &i32| usize::try_from(*index).is_ok_and(|index| index >= topic.partitions.len());
-    Ok(check_partitions(topic, record.partition.filter(is_beyond).as_slice())?)
 }
 
 fn config(global: &Global, arguments: &Arguments) -> Config {
@@ -265,13 +276,13 @@ fn config(global: &Global, arguments: &Arguments) -> Config {
 fn send_all(
     producer: &mut Producer,
     input: &Input<'_>,
+    gate: &Gate,
     arguments: &Arguments,
     records_max: u64,
 ) -> Result<(), Failure> {
     let mut progress = Progress::new("records", input.size_bytes(), !arguments.quiet && !input.is_terminal());
     let mut size_bytes = 0;
-    // A pipe may run long enough for its topic to grow, so the producer checks the partitions.
-    for (number, record) in (1..=records_max).zip(input.records(|_| Ok(()))?) {
+    for (number, record) in (1..=records_max).zip(input.records(gate)?) {
         let record = record?;
         size_bytes += record.size_bytes();
         if number > arguments.skip {

@@ -32,9 +32,10 @@ pub(super) fn from_text(line: Vec<u8>, arguments: &Arguments) -> Result<Record, 
 /// Completes a record of a CSV or JSON file.
 pub(super) fn from_file(record: Record, arguments: &Arguments) -> Record {
     if arguments.json_lines {
-        let (partition, timestamp) =
-            (arguments.partition.or(record.partition), arguments.timestamp.or(record.timestamp));
-        return Record { partition, timestamp, ..record };
+        return match arguments.partition {
+            Some(partition) => Record { partition: Some(partition), topic_partitions: None, ..record },
+            None => record,
+        };
     }
     if let Some(field) = arguments.key_field.as_ref().filter(|_| record.key.as_ref().is_some_and(Vec::is_empty)) {
         static WARNING: Once = Once::new();
@@ -49,7 +50,7 @@ pub(super) fn from_file(record: Record, arguments: &Arguments) -> Record {
 fn with_options(key: Option<Vec<u8>>, value: Option<Vec<u8>>, arguments: &Arguments) -> Record {
     let header = |(name, value): &(String, String)| (name.clone().into_bytes(), Some(value.clone().into_bytes()));
     let headers = arguments.header.iter().map(header).collect();
-    Record { key, value, headers, partition: arguments.partition, timestamp: arguments.timestamp, ..Record::default() }
+    Record { key, value, headers, partition: arguments.partition, ..Record::default() }
 }
 
 fn split<'a>(line: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8])> {

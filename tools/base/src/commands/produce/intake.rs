@@ -1,0 +1,62 @@
+//! The topic's rules, applied before a record is sent.
+
+use thalweg_admin::topic_settings;
+use thalweg_client::metadata::Topic;
+use thalweg_client::producer::Config;
+use thalweg_messages::loss::LossKind;
+use thalweg_protocol::records::Compression;
+use thalweg_text::files::Record;
+use thalweg_text::files::intake::{Admitted, Intake, Rules};
+
+use super::Arguments;
+use crate::cluster::{Cluster, wait};
+use crate::failure::Failure;
+use crate::{progress, time};
+
+pub(super) struct Gate {
+    intake: Intake,
+    accepts_expired: bool,
+}
+
+impl Gate {
+    /// Without the topic's settings, only the broker can refuse a record.
+    pub(super) fn look_up(
+        cluster: &mut Cluster,
+        topic: &Topic,
+        arguments: &Arguments,
+        config: &Config,
+        is_finite: bool,
+    ) -> Self {
+        let settings = wait(topic_settings::if_allowed(cluster.brokers(), &topic.name, &Rules::SETTINGS));
+        let mut rules = Rules::of(&settings.unwrap_or_default());
+        if config.codec != Compression::None.into() {
+            rules.batch_bytes_max = None;
+        }
+        if rules.replaces_timestamps && (arguments.json_lines || arguments.timestamp.is_some()) && !arguments.quiet {
+            progress::note("warning: the topic has LogAppendTime, so the broker replaces the records' timestamps");
+        }
+
+        let intake = Intake {
+            topic: topic.name.clone(),
+            partitions: topic.partitions.len(),
+            may_grow: !is_finite,
+            rules,
+            placement: arguments.partitions,
+            timestamp_ms: arguments.timestamp,
+        };
+        Self { intake, accepts_expired: arguments.accept.consent().accepts(LossKind::ExpiredRecords) }
+    }
+
+    pub(super) fn admit(&self, mut record: Record) -> Result<Record, Failure> {
+        let admitted = self
+            .intake
+            .admit(&mut record, time::now_ms())
+            .map_err(|flaw| Failure::from(flaw).or_hint("give each record a key with -k, -K or --key-field"))?;
+        if admitted == Admitted::Expired && !self.accepts_expired {
+            return Err(Failure::new("it is older than the topic's retention.ms, so it may be deleted at once").hint(
+                "--timestamp now gives the records the present time, and --accept expired-records keeps theirs",
+            ));
+        }
+        Ok(record)
+    }
+}
