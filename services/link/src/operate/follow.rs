@@ -180,12 +180,14 @@ fn readmission_note(image: &ClusterImage, link: &str, topic: &str) -> String {
     }
 }
 
-/// A link with another source no longer fences its earlier one. That matters for the topics that stay here.
+/// A link with another source no longer fences its earlier one. A topic that goes back after its own
+/// failover leaves that to the site which has failed it over too.
 fn forgotten_fences(image: &ClusterImage, link: &str, returning: &[String]) -> Vec<Loss> {
-    const DETAIL: &str = "the old site is not fenced yet, and would take writes beside this one when it returns";
+    const DETAIL: &str = "the old site is not fenced yet, and would take writes again when it returns";
     let returning: BTreeSet<&str> = returning.iter().map(String::as_str).collect();
-    let staying = image.unfenced_sources(link).filter(|source| !returning.contains(source.name));
-    staying.map(|source| of_topic(LossKind::LiveSource, source.name, DETAIL)).collect()
+    let owed =
+        image.unfenced_sources(link).filter(|source| source.left.is_handed_on || !returning.contains(source.name));
+    owed.map(|source| of_topic(LossKind::LiveSource, source.name, DETAIL)).collect()
 }
 
 /// Whether clients' topics go on taking writes here.

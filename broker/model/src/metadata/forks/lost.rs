@@ -20,6 +20,8 @@ use crate::metadata::{ClusterImage, ClusterLevel, Generation, PartitionInfo, Rej
 
 /// Node ids that differ by a multiple of this prime get the same terms.
 const LINES_TOLD_APART: u64 = 61;
+/// The clock orders the lines. A restore or a failover begins at it, and must stay above this many recoveries.
+const PERIODS_BEHIND_CLOCK: u64 = 20;
 
 /// The history that only a lost line of the metadata knew.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -55,8 +57,9 @@ impl LostTerms {
         let Some(date) = generation.date().filter(|_| term < SKIPPING_TERM_MAX) else { return Term(term) };
 
         // Lines that know nothing of each other were kept on different nodes. Each node has its own terms in a period.
-        let term = term.max(clock_number(date).unsigned_abs().into());
         let period = LINES_TOLD_APART * TERMS_SKIPPED;
+        let clock = u64::from(clock_number(date).unsigned_abs());
+        let term = term.max(clock.saturating_sub(PERIODS_BEHIND_CLOCK * period));
         let own = u64::from(generation.node.unsigned_abs()) % LINES_TOLD_APART * TERMS_SKIPPED;
         Term(term + (own + period - term % period) % period)
     }
@@ -152,7 +155,13 @@ impl ClusterImage {
         }
 
         let offsets = BTreeMap::from([(index, unshared.end)]);
-        let fork = TopicFork { id, cause: ForkCause::Recovery, offsets, shared: Some(unshared.start) };
+        let fork = TopicFork {
+            id,
+            cause: ForkCause::Recovery,
+            offsets,
+            shared: Some(unshared.start),
+            sources_left_at: BTreeMap::new(),
+        };
         Ok(Some((fork, term_after(self.lost_terms().skip(known)).leader_epoch())))
     }
 }

@@ -92,6 +92,8 @@ pub struct Fork {
     pub epoch: LeaderEpoch,
     /// The highest epoch that was known before the fork, among the partitions that forked together.
     pub known_epoch: LeaderEpoch,
+    /// For the failover of a mirror whose source had lost records: the source's later history left this one here.
+    pub source_left_at: Option<KafkaOffset>,
     /// The remote store's rounds up to this one began before the fork.
     pub round: u64,
     /// Present for a failback, and for a fork that has taken the place of one.
@@ -109,6 +111,8 @@ struct ForkRecord {
     kept_end: Option<i64>,
     epoch: i32,
     known_epoch: i32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source_left_at: Option<i64>,
     #[serde(default)]
     round: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,6 +129,7 @@ impl From<Fork> for ForkRecord {
             kept_end: (fork.kept_end != fork.offset).then_some(fork.kept_end.0),
             epoch: fork.epoch.0,
             known_epoch: fork.known_epoch.0,
+            source_left_at: fork.source_left_at.map(|offset| offset.0),
             round: fork.round,
             removal: fork.removal,
             cause: fork.cause,
@@ -141,6 +146,7 @@ impl From<ForkRecord> for Fork {
             kept_end: KafkaOffset(record.kept_end.unwrap_or(record.offset)),
             epoch: LeaderEpoch(record.epoch),
             known_epoch: LeaderEpoch(record.known_epoch),
+            source_left_at: record.source_left_at.map(KafkaOffset),
             round: record.round,
             removal: record.removal,
             cause: record.cause,
@@ -230,7 +236,8 @@ impl Forks {
             return Some(KafkaOffset::ZERO);
         }
 
-        self.offset_after_epoch(epoch)
+        let offset = self.offset_after_epoch(epoch)?;
+        Some(next.source_left_at.filter(|_| !asks_for_start).map_or(offset, |left_at| left_at.min(offset)))
     }
 
     /// The offset of a recovery's fork, if the kept log holds `kept` and its last record has `last_epoch`. A log that
@@ -249,6 +256,7 @@ impl Forks {
         {
             second.removal = Removal::merged(first, second);
             second.offset = second.offset.min(first.offset);
+            second.source_left_at = first.source_left_at.into_iter().chain(second.source_left_at).min();
             self.0.remove(0);
         }
     }
@@ -302,6 +310,8 @@ struct TopicFork {
     offsets: BTreeMap<PartitionIndex, KafkaOffset>,
     /// The end of the shared records, if a recovery's kept log has further ones.
     shared: Option<KafkaOffset>,
+    /// See [`Fork::source_left_at`].
+    sources_left_at: BTreeMap<PartitionIndex, KafkaOffset>,
 }
 
 /// The seconds since 2026. Histories that know nothing of each other, such as two restores of one cut, begin at
@@ -420,7 +430,7 @@ impl ClusterImage {
 
         self.change_partition(id, index.0, |info| info.recovery.awaits_fork = false)?;
         let offsets = BTreeMap::from([(index, offset)]);
-        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets, shared }])
+        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets, shared, sources_left_at: BTreeMap::new() }])
     }
 
     fn execute_and_find_forks(&mut self, command: Command) -> Result<Vec<TopicFork>, Rejection> {
@@ -474,6 +484,7 @@ impl ClusterImage {
                 kept_end: *end,
                 epoch,
                 known_epoch: known,
+                source_left_at: fork.sources_left_at.get(index).copied(),
                 round: self.remote.round,
                 removal,
                 cause: fork.cause,
@@ -532,7 +543,11 @@ fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork>
     };
 
     let offsets = (0..).map(PartitionIndex).zip(ends.into_iter().map(KafkaOffset)).collect();
-    Some(TopicFork { id: after.id, cause, offsets, shared: None })
+    let stopped = before.and_then(|topic| topic.mirror.as_ref()).filter(|_| cause == ForkCause::Failover);
+    let stops = stopped.into_iter().flat_map(|mirror| &mirror.partitions).map(|partition| partition.stop.as_ref());
+    let left_at =
+        stops.zip(0..).filter_map(|(stop, index)| Some((PartitionIndex(index), KafkaOffset(stop?.lost_from()?))));
+    Some(TopicFork { id: after.id, cause, offsets, shared: None, sources_left_at: left_at.collect() })
 }
 
 #[cfg(test)]

@@ -95,10 +95,10 @@ fn forks(all: &[(ForkCause, i64, i32, i32)]) -> Forks {
     for (number, (cause, offset, known_epoch, epoch)) in (1..).zip(all.iter().copied()) {
         let removal = (cause == ForkCause::Failback).then_some(Removal { epochs: None, stable: Some(offset) });
         let number = ForkNumber(number);
-        forks.push(
-            ForkRecord { number, offset, kept_end: None, epoch, known_epoch, round: 70, removal, cause, date_ms: 0 }
-                .into(),
-        );
+        let (kept_end, source_left_at, round, date_ms) = (None, None, 70, 0);
+        let record =
+            ForkRecord { number, offset, kept_end, epoch, known_epoch, source_left_at, round, removal, cause, date_ms };
+        forks.push(record.into());
     }
     forks
 }
@@ -114,6 +114,8 @@ fn a_missing_epoch_is_valid_up_to_where_its_history_left() {
     let restored = forks(&[(Restore, 20, 3, 600_000)]);
     let idle_standby = forks(&[(Failover, 20, 301_000, 600_000)]);
     let revived = forks(&[(Recovery, 5, 0, 10_000), (Recovery, 5, 3, 20_000)]);
+    let mut stopped_standby = idle_standby.clone();
+    stopped_standby.0.first_mut().unwrap().source_left_at = Some(KafkaOffset(10));
 
     for (forks, epoch, around, offset, situation) in [
         (&healthy, 1, 0..2, None, "an election without writes"),
@@ -130,6 +132,8 @@ fn a_missing_epoch_is_valid_up_to_where_its_history_left() {
         (&restored, 599_999, 3..600_000, Some(20), "the start of the restored history"),
         (&idle_standby, 300_000, 0..600_000, Some(20), "a source that had no writes since its own fork"),
         (&idle_standby, 500_000, 0..600_000, Some(0), "another standby"),
+        (&stopped_standby, 300_000, 0..600_000, Some(10), "a source whose recovery gave up mirrored records"),
+        (&stopped_standby, 599_999, 0..600_000, Some(20), "the start of that standby's history"),
         (&revived, 10_000, 3..20_000, Some(5), "a kept log that has missed a fork"),
     ] {
         let found = forks.offset_of_missing(LeaderEpoch(epoch), LeaderEpoch(around.start)..LeaderEpoch(around.end));
@@ -254,6 +258,10 @@ fn unrelated_recoveries_of_the_metadata_give_a_partition_epochs_that_tell_them_a
         assert!(term(1, later_ms, known).abs_diff(term(3, 0, known + 2)) >= TERMS_SKIPPED, "{later_ms}, {known}");
     }
     assert!(term(1, 2 * WEEK_MS, 3) > term(3, 0, 3));
+
+    let clock = u64::from(clock_number(TimestampMs(1_800_000_000_000)).unsigned_abs());
+    let after_ten = (0..10).fold(3, |known, _| term(60, 0, known) + TERMS_SKIPPED);
+    assert!(after_ten < clock, "a restore or a failover begins above them");
 }
 
 #[test]
