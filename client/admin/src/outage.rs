@@ -10,42 +10,59 @@ use crate::{Result, reassign, voters};
 pub struct Outage {
     /// As `topic-partition`. Their other replicas that are in sync are no majority.
     pub partitions: Vec<String>,
+    /// These keep a majority, but fall below their `min.insync.replicas`, and refuse records with `acks=all`.
+    pub refusing_writes: Vec<String>,
+    /// The node's replicas that the user may see. No others were looked at.
+    pub replicas_checked: usize,
     /// The controller's other running voters are no majority.
     pub metadata: bool,
 }
 
 impl Outage {
-    /// `quorum` is `None` while the controller has no leader.
-    pub async fn without(brokers: &mut impl Brokers, node: i32, quorum: Option<&PartitionData>) -> Result<Self> {
+    /// `quorum` is `None` while the controller has no leader. `min_in_sync` gives a topic's `min.insync.replicas`.
+    pub async fn without(
+        brokers: &mut impl Brokers,
+        node: i32,
+        quorum: Option<&PartitionData>,
+        min_in_sync: impl Fn(&str) -> usize,
+    ) -> Result<Self> {
         let running = brokers.running_nodes().await?;
         let moving = reassign::ongoing(brokers).await?;
+        let metadata = quorum.is_none_or(|quorum| needs(&voters::ids(quorum), node, |other| running.contains(other)));
 
-        let mut partitions = Vec::new();
+        let mut outage = Self { metadata, ..Self::default() };
         for topic in brokers.topics().await? {
-            for partition in &topic.partitions {
+            let min_in_sync = min_in_sync(&topic.name);
+            for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&node)) {
                 // Added replicas do not vote yet.
                 let ongoing = moving.get(&(topic.name.clone(), partition.index));
                 let voters = ongoing.map_or(&partition.replicas, |ongoing| &ongoing.from);
                 let serves = |other: &i32| running.contains(other) && partition.in_sync.contains(other);
+                let name = || format!("{}-{}", topic.name, partition.index);
+
+                outage.replicas_checked += 1;
                 if needs(voters, node, serves) {
-                    partitions.push(format!("{}-{}", topic.name, partition.index));
+                    outage.partitions.push(name());
+                } else if others(voters, node, serves) < min_in_sync.min(voters.len()) {
+                    outage.refusing_writes.push(name());
                 }
             }
         }
-
-        let metadata = quorum.is_none_or(|quorum| needs(&voters::ids(quorum), node, |other| running.contains(other)));
-        Ok(Self { partitions, metadata })
+        Ok(outage)
     }
 
     pub const fn is_empty(&self) -> bool {
-        self.partitions.is_empty() && !self.metadata
+        self.partitions.is_empty() && self.refusing_writes.is_empty() && !self.metadata
     }
+}
+
+fn others(voters: &[i32], node: i32, serves: impl Fn(&i32) -> bool) -> usize {
+    voters.iter().filter(|other| **other != node && serves(other)).count()
 }
 
 /// Whether `node` is one of the `voters`, and those of the others that serve are no majority.
 fn needs(voters: &[i32], node: i32, serves: impl Fn(&i32) -> bool) -> bool {
-    let others = voters.iter().filter(|other| **other != node && serves(other)).count();
-    voters.contains(&node) && others <= voters.len() / 2
+    voters.contains(&node) && others(voters, node, serves) <= voters.len() / 2
 }
 
 #[cfg(test)]

@@ -34,6 +34,8 @@ pub fn parse(text: &str, now_ms: i64) -> Option<i64> {
     match (number(text), text.len()) {
         // As milliseconds these would lie in 1970, and as seconds they lie between 1973 and 2286.
         (Some(seconds), 9 | 10) => return Some(seconds * 1000),
+        // This is a date without its dashes.
+        (Some(20_000_000..21_000_000), _) => return None,
         (Some(ms), 5..) => return Some(ms),
         _ => {}
     }

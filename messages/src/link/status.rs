@@ -253,8 +253,12 @@ impl LinkStatus {
         if unled > 0 {
             doubts.push(format!("no leader reports on {unled} of the mirrors' partitions, so their lag is unknown"));
         }
-        if self.is_source_silent() {
-            doubts.push("the source does not answer, so the lag may be larger than it seems".to_owned());
+        let is_unheard = |(mirror, it): (&MirrorStatus, &PartitionStatus)| {
+            let is_copied = mirror.stage.is_copying() && it.stop.is_none() && it.problem.is_none();
+            is_copied && it.lag().is_none_or(|offsets| offsets == 0) && it.lag_ms > SILENCE_MAX_MS
+        };
+        if self.is_source_silent() || self.partitions().any(is_unheard) {
+            doubts.push("a broker of the source does not answer, so the lag may be larger than it seems".to_owned());
         }
         doubts
     }

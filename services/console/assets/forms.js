@@ -15,7 +15,8 @@ export function keepForms() {
   const form = document.querySelector("form.form");
   if (!(form instanceof HTMLFormElement)) return;
   form.addEventListener("submit", () => history.replaceState({ sent: [...new FormData(form)].filter(isText) }, ""));
-  if (!history.state?.sent) return;
+  const [arrival] = performance.getEntriesByType("navigation");
+  if (!(arrival instanceof PerformanceNavigationTiming && arrival.type === "back_forward" && history.state?.sent)) return;
 
   const sent = new Map(history.state.sent);
   for (const field of fieldsOf(form)) {

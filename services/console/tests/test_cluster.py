@@ -116,7 +116,7 @@ def test_a_topic_is_created_changed_trimmed_and_deleted(page):
     page.goto("/topics/life/settings")
     follow(page, "Partitions")
     follow(page, "Trim")
-    review(page, before="offset", at=4, partitions="0, 2")
+    review(page, before="offset", offset=4, partitions="0, 2")
     assert command(page) == "thalweg topic trim life:0,2 --before 4"
     apply(page, "Deleted 8 offsets", confirming="life")
     assert column(page, "Partitions", 6) == ["4", "0", "4"] and len(read("life")) == 22

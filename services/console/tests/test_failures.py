@@ -45,9 +45,10 @@ def killing(node, moment):
 
 
 def test_a_search_outlasts_its_leader(page, nodes):
-    led_by_node_2("searched", COUNT)
+    # The page's own step must not reach the end.
+    led_by_node_2("searched", 10 * COUNT)
     page.route("**/*step=*", lambda _: None)
-    page.goto("/topics/searched/records?from=oldest&q=key ends 9999")
+    page.goto("/topics/searched/records?from=oldest&q=99999")
     press(page, "Stop")
     page.unroute("**/*step=*")
     with nodes[2].killed():
@@ -59,10 +60,10 @@ def test_a_search_outlasts_its_leader(page, nodes):
         found = column(page, "Records", 4)
         if "are missing here" in page.content():
             assert "Searched all" not in page.content()
-            opens(page, "/topics/searched/records?from=oldest&q=key ends 9999", "Search")
+            opens(page, "/topics/searched/records?from=oldest&q=99999", "Search")
             says(page, "Searched all")
             found = column(page, "Records", 4)
-    assert found == [str(n) for n in range(9999, COUNT, 10_000)]
+    assert found == [str(n) for n in range(10 * COUNT) if "99999" in str(n)]
     eventually(lambda: thalweg("cluster health"))
 
 
@@ -88,7 +89,7 @@ def test_an_upload_outlasts_its_leader(page, nodes):
 def test_a_trim_that_loses_its_leader_is_done_or_says_that_it_is_not(page, nodes):
     led_by_node_2("trimmed", 10)
     page.goto("/topics/trimmed/trim")
-    review(page, before="offset", at=4)
+    review(page, before="offset", offset=4)
     page.get_by_label("to confirm").fill("trimmed")
     nodes[2].process.send_signal(signal.SIGSTOP)
     with killing(nodes[2], lambda: threading.Event().wait(1)):

@@ -21,7 +21,7 @@ def test_a_group_without_members_is_explained_and_its_offsets_move(page):
     follow(page, "billing")
     says(page, "The group lags by 150 records because it has no member.")
     follow(page, "Reset offsets")
-    review(page, to="shift", at=-20)
+    review(page, to="shift", number=-20)
     says(page, "It will read 30 records again.")
     assert column(page, "Offsets", 4) == ["0\nnearest to -10", "20"]
     inspect(page, "reset-review")

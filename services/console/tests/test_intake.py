@@ -38,6 +38,24 @@ def test_a_copy_into_more_partitions_reaches_the_partitions_of_its_keys(page):
     assert {(record["key"], record["partition"]) for record in read("balances")} == set(expected.items())
     assert places("balances-2") == expected
 
+    key = next(key for key in KEYS if expected[key] != 0)
+    fill("balances-late", 3, [{"key": key, "value": "late", "partition": 0}])
+    page.goto("/topics/balances-late/records/0/0/send")
+    review(page, to="balances")
+    apply(page, f"The record is in partition {expected[key]}")
+
+
+def test_a_copy_does_not_put_the_old_value_of_a_key_after_its_new_one(page):
+    new, old = {"value": "new", "partition": 0, "timestamp": OLD_MS + 1}, {"value": "old", "partition": 1}
+    fill("widened", 2, [{"key": "k", "timestamp": OLD_MS} | it for it in (new, old)], "-c retention.ms=-1")
+    thalweg("topic create widened-3 -p 3 -c cleanup.policy=compact")
+    page.goto("/topics/widened/copy")
+    review(page, to="widened-3")
+    says(page, "offset 0 of partition 1", "its key has a newer record in partition 0")
+    review(page, partitions="by-key")
+    says(page, "out of their order")
+    assert not read("widened-3")
+
 
 def test_a_download_of_three_partitions_goes_into_a_topic_with_one(page):
     fill("broad", 3, [{"key": key, "value": "v", "partition": n % 3} for n, key in enumerate(KEYS)])
@@ -68,7 +86,10 @@ def test_avro_records_come_back_from_csv_with_the_same_bytes_or_not_at_all(page)
 
     upload(page, "places", "places.csv", table, schema="")
     says(page, "Nothing was written. Row 2: it was decoded with a schema")
+    upload(page, "places", "places.csv", table + b"0,4\r\n")
+    says(page, "Nothing was written. Row 6: it has 2 cells")
     upload(page, "places", "places.csv", table)
+    says(page, "What will happen")
     apply(page, "Wrote 4 records")
     stored = [record | {"offset": 0} for record in read("places")]
     assert stored[4:] == stored[:4]
@@ -83,7 +104,8 @@ def test_records_older_than_the_retention_get_the_present_time_or_consent(page):
     assert min(record["timestamp"] for record in read("recent")) > OLD_MS + 50
 
     upload(page, "recent", "old.jsonl", old)
-    says(page, "Retention would delete 50 records")
+    says(page, "Some are older than the retention")
+    expect(row(page, "Losses", "expired-records")).to_contain_text("50")
     inspect(page, "upload-expired")
     consent = page.get_by_label("I accept the loss expired-records")
     consent.evaluate("box => box.required = false")

@@ -23,19 +23,21 @@ def has_no_review(page):
 
 def test_maintenance_names_what_a_stop_takes_offline(page):
     thalweg("topic create a-pair -p 3 -r 2")
+    thalweg("topic create a-trio -p 1 -r 3 -c min.insync.replicas=3")
     on_node = [f"a-pair-{it['partition']}" for it in partitions("a-pair") if 2 in it["replicas"]]
     page.goto("/nodes/2/maintenance")
-    says(page, "Stopping it takes", *on_node)
+    says(page, "Stopping it takes", *on_node, "so that writes fail: a-trio-0")
     assert "You can stop it" not in page.content()
     inspect(page, "maintenance-review")
     try:
         warning = shell(f"{command(page)} 2>&1")
         assert "warning: stopping node 2 takes" in warning and on_node[0] in warning
+        assert "below min.insync.replicas: a-trio-0" in warning
         opens(page, "/nodes/2", "Do not stop it yet.", on_node[0])
         inspect(page, "node-in-maintenance")
     finally:
         thalweg("node maintenance 2 off")
-        thalweg("topic delete a-pair")
+        thalweg("topic delete a-pair a-trio")
 
 
 @pytest.mark.long
@@ -77,12 +79,16 @@ def test_nothing_that_is_typed_is_ignored(page):
         review(page, at="1h", **choice)
         says(page, "would have no effect with these choices")
         has_no_review(page)
+    for fields, words in [({"offset": 50000}, "The time is missing"), ({"at": 4_000_000_000}, "lies in the future")]:
+        page.goto("/topics/timed/trim")
+        review(page, **fields)
+        says(page, words)
 
 
 def test_back_returns_to_the_form_as_it_was_sent(page):
     fill("returning", 3, [{"partition": 1}])
     for form, fields in [
-        ("trim", {"before": "offset", "at": "1", "partitions": "1"}),
+        ("trim", {"before": "offset", "offset": "1", "partitions": "1"}),
         ("produce", {"key": "6b", "value": "76", "bytes": "hex"}),
     ]:
         page.goto(f"/topics/returning/{form}")

@@ -23,6 +23,17 @@ pub enum Placement {
     ByKey,
 }
 
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Timestamps {
+    /// A record without one gets the time at which it is sent.
+    #[default]
+    Own,
+    /// The time at which each is sent.
+    Now,
+    /// In Unix milliseconds.
+    At(i64),
+}
+
 /// The settings by which a topic refuses or changes records. The default refuses none.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Rules {
@@ -43,8 +54,7 @@ pub struct Intake {
     pub may_grow: bool,
     pub rules: Rules,
     pub placement: Placement,
-    /// Replaces the records' own timestamps.
-    pub timestamp_ms: Option<i64>,
+    pub timestamps: Timestamps,
 }
 
 /// The fate of a record that the topic takes.
@@ -102,7 +112,11 @@ impl Intake {
     /// Gives the record its partition and its timestamp. Fails if the broker would refuse it.
     pub fn admit(&self, record: &mut Record, now_ms: i64) -> Result<Admitted, Flaw> {
         record.partition = self.partition_of(record);
-        record.timestamp = self.timestamp_ms.or(record.timestamp);
+        record.timestamp = match self.timestamps {
+            Timestamps::Own => record.timestamp,
+            Timestamps::Now => None,
+            Timestamps::At(unix_ms) => Some(unix_ms),
+        };
 
         self.check_partition(record)?;
         if self.rules.needs_keys && record.key.is_none() {

@@ -3,6 +3,7 @@
 pub mod csv;
 pub mod intake;
 pub mod json;
+pub mod key_order;
 mod rows;
 pub mod unicode;
 

@@ -124,7 +124,8 @@ impl Figures {
                 })
             }),
             links: Watch::new(patient(), Duration::from_secs(2), |client, _| Box::pin(services::links(client))),
-            store: Watch::new(patient(), Duration::from_secs(5), |client, _| Box::pin(services::store(client))),
+            // Listings are billed.
+            store: Watch::new(patient(), Duration::from_secs(15), |client, _| Box::pin(services::store(client))),
             topics: sheets(&TOPICS),
             groups: sheets(&GROUPS),
             nodes: sheets(&NODES),

@@ -111,6 +111,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         .text("State", |it| match it.stage {
             _ if it.is_stopped() => Cell::badge("stopped", Tone::Bad),
             Stage::Following if !is_sure => Cell::unknown(),
+            _ if it.partitions.iter().any(|part| part.problem.is_some()) => Cell::badge(it.stage.name(), Tone::Warn),
             Stage::Following | Stage::Promoted => Cell::badge(it.stage.name(), Tone::Good),
             _ => Cell::badge(it.stage.name(), Tone::Warn),
         })

@@ -79,7 +79,7 @@ impl Services {
             found.add("the links", &latest, |all| all.iter().filter_map(links::trouble).collect());
         }
         if visit.console.broker.host().config().remote.is_enabled {
-            found.add("the remote store", &figures.store.latest().await, store::troubles);
+            found.add("the remote store", &figures.store.latest().await, |store| store::troubles(visit, store));
         }
         found
     }

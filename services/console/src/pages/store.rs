@@ -22,11 +22,12 @@ pub(super) async fn partitions(visit: &Visit, topic: &str) -> Vec<PartitionStatu
 }
 
 /// The signs that records or cuts may not reach the store.
-pub(super) fn troubles(store: &Store) -> Vec<Notice> {
+pub(super) fn troubles(visit: &Visit, store: &Store) -> Vec<Notice> {
     let away = store.backups.as_ref().err();
     let away = away.map(|problem| Notice::new(Tone::Bad, "The remote store cannot be read").says(&problem.message));
     let problems = store.status.nodes.iter().flat_map(|it| it.problems.iter().map(|text| (it.node, text)));
     let problems = problems.map(|(node, text)| {
+        let text = if visit.sees_all_topics() { text } else { "Its description may name topics that you may not see." };
         Notice::new(Tone::Warn, &format!("Node {node} has a problem with the remote store")).says(text)
     });
     away.into_iter().chain(problems.take(NOTICES_MAX)).collect()
@@ -60,7 +61,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
 
     // Listings are billed, so the page is not live.
     let page = Page::new("Store")
-        .notices(troubles(&store))
+        .notices(troubles(visit, &store))
         .notices(remarks(&store.status))
         .block(summary(visit, &store))
         .block(uploads(visit, &store))
@@ -96,11 +97,13 @@ fn summary(visit: &Visit, store: &Store) -> Html {
 
 fn uploads(visit: &Visit, store: &Store) -> Html {
     let is_whole = !store.status.is_partial;
+    // A store that is lost needs everything again.
+    let waiting = |bytes: u64| Figure::count(bytes).at_least_unless(is_whole && store.backups.is_ok());
     Table::<NodeStatus>::new("Uploads", &store.status.nodes)
         .text("Node", |it| Cell::id(Some(it.node)))
         .number("In the store", |it| Cell::bytes(stored(store, it.remote_bytes)))
         .number("Segments", |it| Cell::count(stored(store, it.segments)))
-        .number("Waiting", |it| Cell::bytes(Figure::count(it.waiting_bytes).at_least_unless(is_whole)))
+        .number("Waiting", |it| Cell::bytes(waiting(it.waiting_bytes)))
         .whole(is_whole)
         .section()
         .html(visit)

@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use thalweg_text::files::intake::{Admitted, Intake};
+use thalweg_text::files::intake::{Admitted, Intake, Placement, Timestamps};
+use thalweg_text::files::key_order::{Arrival, KeyOrder};
 use thalweg_text::files::{Flaw, Record};
 
 use super::lens::{Fate, Seen};
@@ -63,16 +64,24 @@ pub(super) struct Trial {
     now_ms: i64,
 }
 
+#[derive(Serialize, Deserialize)]
+pub(super) struct Verdict {
+    partition: i32,
+    offset: i64,
+    arrival: Option<Arrival>,
+    admitted: Result<Admitted, Flaw>,
+}
+
 impl View for Trial {
     const NAME: &'static str = "trial of a copy";
     /// `None` for a record that is not copied.
-    type Item = Option<Result<Admitted, Flaw>>;
+    type Item = Option<Verdict>;
 
     fn make(&self, seen: &Seen<'_>) -> Self::Item {
         let mut record = Stored.make(seen).committed()?;
-        let place =
-            || format!("Nothing was written. The record at offset {} of partition {}", seen.offset(), seen.partition);
-        Some(self.intake.admit(&mut record, self.now_ms).map_err(|flaw| flaw.context(place())))
+        let arrival = Arrival::of(&record, &self.intake);
+        let admitted = self.intake.admit(&mut record, self.now_ms);
+        Some(Verdict { partition: seen.partition, offset: seen.offset(), arrival, admitted })
     }
 }
 
@@ -98,7 +107,7 @@ pub(crate) async fn copy(visit: &Visit) -> Result<Reply> {
         let (target_name, place) = (visit.form.required("to")?, take_transfer(visit)?);
         let target = Target::look_up(visit, target_name).await?;
         let query = Query::parse(&visit.query, visit.review.now_ms())?;
-        let trial = Trial { intake: target.intake.clone(), now_ms: visit.review.now_ms() };
+        let trial = Trial { intake: target.intake.clone(), now_ms: crate::now_ms() };
         let Counted { ranges, records, expired } = try_copy(visit, name, &query, trial.clone()).await?;
 
         let produce = Command::new("produce").operand(target_name).flag("--json-lines", true);
@@ -141,10 +150,16 @@ async fn try_copy(visit: &Visit, topic: &str, query: &Query, trial: Trial) -> Re
     visit.review.hold(sweep.unread.iter_mut().map(|range| &mut range.end).collect());
 
     let mut counted = Counted { ranges: sweep.unread.clone(), ..Counted::default() };
+    let mut order = KeyOrder::default();
     while let Some(verdicts) = sweep.next().await? {
-        for verdict in verdicts.into_iter().flatten() {
+        for Verdict { partition, offset, arrival, admitted } in verdicts.into_iter().flatten() {
+            let admitted = order.check(arrival).and(admitted).map_err(|flaw| {
+                flaw.context(format_args!(
+                    "Nothing was written. The record at offset {offset} of partition {partition}"
+                ))
+            })?;
             counted.records += 1;
-            counted.expired += u64::from(verdict? == Admitted::Expired);
+            counted.expired += u64::from(admitted == Admitted::Expired);
         }
         if sweep.bytes > COPIED_BYTES_MAX || began.elapsed() > COUNT_TIME_MAX {
             return Err(Problem::invalid("The range is too large for the console: it copies from at most 1 GiB, read within 20 seconds.")
@@ -168,18 +183,20 @@ async fn write_all(mut sweep: Sweep<Stored>, trial: &Trial, writer: &mut Writer<
 /// The record that the path names, as a new one: from a dead-letter topic, for example.
 pub(crate) async fn send_again(visit: &Visit) -> Result<Reply> {
     let name = visit.name();
-    let topic = visit.topic(name)?;
+    visit.topic(name)?;
     let plan = async {
         let target = visit.form.required("to")?;
-        let rules = Target::look_up(visit, target).await?;
+        let mut rules = Target::look_up(visit, target).await?;
+        // A dead letter's partition says nothing of its key's in another topic.
+        rules.intake.placement = if target == name { Placement::Keep } else { Placement::ByKey };
+        rules.intake.timestamps = Timestamps::Now;
         let (partition, offset, Copied { fate, record }) = record::read(visit, Stored).await?;
         let stored = record.ok_or_else(|| Problem::forbidden(MASKED))?;
         // After a recovery, the offset can have another record.
         visit.review.depends_on(&stored);
 
-        let record = rules.admit_one(visit, Record { timestamp: None, ..stored })?;
-        let keeps_partition = rules.intake.keeps_partitions_of(Some(topic.partitions.len()));
-        let place = if keeps_partition { "It keeps its partition." } else { "Its key chooses the partition." };
+        let record = rules.admit_one(stored)?;
+        let place = if target == name { "It keeps its partition." } else { "Its key chooses the partition." };
         let is_tombstone = record.value.is_none();
         let command = Command::new("consume")
             .operand(name)
@@ -187,7 +204,7 @@ pub(crate) async fn send_again(visit: &Visit) -> Result<Reply> {
             .option("--from", [offset])
             .option("-n", [1])
             .flag("--json", true)
-            .pipe(Command::new("produce").operand(target).flag("--json-lines", true).option("--timestamp", ["now"]));
+            .pipe(rules.command(Command::new("produce").operand(target).flag("--json-lines", true), 0));
         Ok(Plan::new(command, write_one(visit, target, record))
             .effect(format!("The record at offset {offset} of `{name}-{partition}` is written to `{target}`, with the present time. It cannot be taken back."))
             .effect(place)

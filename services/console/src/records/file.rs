@@ -7,6 +7,7 @@ use thalweg_decoder::{Job, Shelf};
 use thalweg_schema::wire::{SchemaKey, Side};
 use thalweg_schema::{Conversions, Origin};
 use thalweg_text::files::intake::{Admitted, Intake};
+use thalweg_text::files::key_order::{Arrival, KeyOrder};
 use thalweg_text::files::unicode::{self, Content};
 use thalweg_text::files::{self, Flaw, Numbered, Options, Record, Written, csv, json};
 
@@ -85,16 +86,24 @@ impl Job for ReadFile {
 
         let (head, rows) = csv::table(text, true, &options)?;
         let is_own_table = table::is_download(&head.headings);
+        if is_own_table && self.key_field.is_some() {
+            return Err(Flaw::new("The file is a download, and has its keys.").hint("Name no column for them.").into());
+        }
         let record = |cells| {
             if !is_own_table {
                 return csv::record(&head, cells, &options);
             }
             // Without an origin, the row names no branch of a union, and none must be guessed.
-            table::record(cells, of_values.map(|encoder| Origin::of(encoder.key).to_string()), self.now_ms)
+            table::record(
+                cells,
+                head.headings.len(),
+                of_values.map(|encoder| Origin::of(encoder.key).to_string()),
+                self.now_ms,
+            )
         };
         let mut contents = self.collect("Row", &mut rows.map(|(number, row)| (number, row.and_then(record))), shelf)?;
         if is_own_table && head.headings.len() < table::HEADINGS.len() {
-            let difference = "decoded keys stay JSON text, because the table has no columns for schemas";
+            let difference = "the table has no columns for schemas, so decoded keys, and values without a schema here, stay JSON text";
             contents.differences.insert(difference.to_owned());
         }
         Ok(Contents { is_own_table, ..contents })
@@ -110,6 +119,7 @@ impl ReadFile {
     ) -> Result<Contents, Unread> {
         let mut contents = Contents::default();
         let mut conversions = Conversions::default();
+        let mut order = KeyOrder::default();
         let mut bytes = 0;
         for (number, record) in records {
             let located = |flaw: Flaw| flaw.context(format_args!("Nothing was written. {unit} {number}"));
@@ -129,6 +139,7 @@ impl ReadFile {
             if contents.records.is_empty() {
                 contents.topic_partitions = record.topic_partitions;
             }
+            order.check(Arrival::of(&record, &self.intake)).map_err(located)?;
             let admitted = self.intake.admit(&mut record, self.now_ms).map_err(located)?;
             contents.expired += u64::from(admitted == Admitted::Expired);
 
@@ -161,7 +172,7 @@ impl ReadFile {
             }
             differences.insert("decoded keys and values lose their schemas, and become JSON text".to_owned());
         }
-        if record.value.as_deref().is_some_and(|value| String::from_utf8_lossy(value).contains(MASK)) {
+        if [&record.key, &record.value].into_iter().flatten().any(|part| String::from_utf8_lossy(part).contains(MASK)) {
             differences.insert(format!("masked fields are written as {MASK}"));
         }
 

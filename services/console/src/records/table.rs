@@ -8,6 +8,7 @@ use thalweg_text::json_line::Header;
 use thalweg_text::time::format_ms;
 
 use super::lens::{Decoding, Part, Seen, as_text};
+use super::masks::MASK;
 
 pub(super) const HEADINGS: [&str; 9] =
     ["partition", "offset", "timestamp", "key", "value", "headers", "key_schema", "value_schema", "topic_partitions"];
@@ -34,7 +35,7 @@ pub(super) fn row(record: &Seen<'_>, headers: &[Header<'_>], origins: [Option<Or
 
 fn part_cell(part: &Part<'_>) -> String {
     match part {
-        Part::Hidden => "masked".to_owned(),
+        Part::Hidden => cell(Some(MASK.as_bytes())),
         Part::Decoded { by: Decoding::Convention { bytes, .. }, .. } => cell(Some(bytes)),
         // Without its quotes, this string would come back as other JSON.
         Part::Decoded { json: json @ Json::String(text), by: Decoding::Schema(..) } if is_json(text.as_bytes()) => {
@@ -50,7 +51,15 @@ fn is_json(text: &[u8]) -> bool {
 
 /// The inverse of [`row`]. With `default_schema`, the origin for values that name none, the parts are left as JSON for
 /// their encoders.
-pub(super) fn record(mut cells: Vec<String>, default_schema: Option<String>, now_ms: i64) -> Result<Record, Flaw> {
+pub(super) fn record(
+    mut cells: Vec<String>,
+    columns: usize,
+    default_schema: Option<String>,
+    now_ms: i64,
+) -> Result<Record, Flaw> {
+    if cells.len() != columns {
+        return Err(Flaw::new(format!("it has {} cells, and the first row has {columns}", cells.len())));
+    }
     cells.resize(HEADINGS.len(), String::new());
     let cells = <[String; HEADINGS.len()]>::try_from(cells).unwrap_or_default();
     let [partition, _, time, key, value, headers, key_schema, value_schema, partitions] = cells;

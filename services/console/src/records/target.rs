@@ -5,7 +5,7 @@ use thalweg_messages::loss::{ACCEPT_OPTION, Loss, LossKind, Losses};
 use thalweg_model::metadata::Topic;
 use thalweg_model::security::acl::Operation;
 use thalweg_text::files::Record;
-use thalweg_text::files::intake::{Intake, Placement, Rules};
+use thalweg_text::files::intake::{Intake, Placement, Rules, Timestamps};
 
 use crate::pages::topics;
 use crate::problem::{Problem, Result};
@@ -46,24 +46,24 @@ impl Target {
             may_grow: false,
             rules: Rules::of(&settings),
             placement: visit.form.get("partitions").and_then(Placement::named).unwrap_or_default(),
-            timestamp_ms: visit.form.get("timestamps").map(|_| visit.review.now_ms()),
+            timestamps: visit.form.get("timestamps").map_or(Timestamps::Own, |_| Timestamps::Now),
         };
         let checks_schemas = topic.configs.iter().any(|(key, value)| key.ends_with(".validation") && value == "true");
         Ok(Self { intake, checks_schemas })
     }
 
     /// For a record without a timestamp.
-    pub(super) fn admit_one(&self, visit: &Visit, mut record: Record) -> Result<Record> {
-        self.intake.admit(&mut record, visit.review.now_ms()).map_err(|flaw| flaw.context("The record is refused"))?;
+    pub(super) fn admit_one(&self, mut record: Record) -> Result<Record> {
+        self.intake.admit(&mut record, crate::now_ms()).map_err(|flaw| flaw.context("The record is refused"))?;
         Ok(record)
     }
 
     /// Adds the options of `thalweg produce` for the same choices. `expired` records are older than the retention.
     pub(super) fn command(&self, produce: Command, expired: u64) -> Command {
-        let Intake { placement, timestamp_ms, .. } = self.intake;
+        let Intake { placement, timestamps, .. } = self.intake;
         produce
             .option("--partitions", (placement != Placement::Auto).then(|| placement.name()))
-            .option("--timestamp", timestamp_ms.map(|_| "now"))
+            .option("--timestamp", (timestamps == Timestamps::Now).then_some("now"))
             .option(ACCEPT_OPTION, (expired > 0).then_some(LossKind::ExpiredRecords))
     }
 
@@ -77,24 +77,25 @@ impl Target {
             }
             (false, _) => format!("The keys choose among its {partitions}, with the hash of Kafka's Java producer."),
         };
-        let timestamps = match (self.intake.rules.replaces_timestamps, self.intake.timestamp_ms) {
+        let timestamps = match (self.intake.rules.replaces_timestamps, self.intake.timestamps) {
             (true, _) => "The topic has `LogAppendTime`, so all get the time at which they are written.",
-            (false, Some(_)) => "All get the present time.",
-            (false, None) => "Those with a timestamp keep it.",
+            (false, Timestamps::Now) => "All get the present time.",
+            (false, _) => "Those with a timestamp keep it.",
         };
         let schemas = "The broker checks each record's schema, and the writing stops at one that it refuses.";
-        let plan = plan.effect(placement).effect(timestamps).effects(self.checks_schemas.then_some(schemas));
+        let may_reorder = self.intake.placement == Placement::ByKey && topic_partitions.is_some_and(|count| count > 1);
+        let order = "A key's records from different partitions may be written out of their order.";
+        let plan = plan.effect(placement).effects(may_reorder.then_some(order));
+        let plan = plan.effect(timestamps).effects(self.checks_schemas.then_some(schemas));
         if expired == 0 {
             return plan;
         }
 
         let detail = "they are older than its retention, so they may be deleted at once";
         let loss = Loss::new(LossKind::ExpiredRecords, format!("topic {}", self.intake.topic), detail);
-        plan.effect(format!(
-            "Retention would delete {}. Choose Edit to give all the present time.",
-            count(expired, "record")
-        ))
-        .losses(Losses::from_iter([loss.of_records(expired)]))
+        // Their number grows while the visitor reads, so it is no part of what is confirmed.
+        plan.effect("Some are older than the retention. Choose Edit to give all the present time.")
+            .losses(Losses::from_iter([loss.of_records(expired)]))
     }
 }
 

@@ -35,9 +35,12 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
         let encoders = Encoders::named(visit, &[Side::Value]).await?;
         let skip_lines = if kind == "csv" { form.number("skip-lines")? } else { None };
         let target = Target::look_up(visit, name).await?;
+        let accepts_json = form.get("as-json").is_some();
+        let encoding = encoders.of(Side::Value).map(|it| format!("Values in JSON are encoded with `{}`.", it.name));
         let command = with_schemas(Command::new("produce").operand(name), &encoders)
             .option("-f", [form.get("file").unwrap_or("FILE")])
             .flag(&format!("--{kind}"), true)
+            .flag("--as-json", accepts_json && kind == "json-lines")
             .option("--key-field", key_field)
             .option("--skip-lines", skip_lines);
         let job = ReadFile {
@@ -45,9 +48,9 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
             key_field: key_field.map(str::to_owned),
             skip_lines: skip_lines.unwrap_or(0),
             encoders,
-            accepts_json: form.get("as-json").is_some(),
+            accepts_json,
             intake: target.intake.clone(),
-            now_ms: visit.review.now_ms(),
+            now_ms: crate::now_ms(),
         };
         let Contents { records, previews, topic_partitions, expired, is_own_table, differences } =
             read(visit, name, job).await?;
@@ -73,6 +76,7 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
         let plan = Plan::new(target.command(command, expired), apply).effect(effect);
         Ok(target
             .describe(plan, topic_partitions, expired)
+            .effects(encoding)
             .effects(is_own_table.then_some(remark))
             .effects(differences.iter().map(|difference| format!("The records change: {difference}.")))
             .effects((!differences.is_empty()).then_some(EXACT_COPY))

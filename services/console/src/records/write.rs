@@ -193,7 +193,7 @@ async fn plan_record<'a>(visit: &'a Visit, topic: &'a str, partitions: usize) ->
             .await??;
     }
 
-    let record = Target::look_up(visit, topic).await?.admit_one(visit, record)?;
+    let record = Target::look_up(visit, topic).await?.admit_one(record)?;
 
     let effect = format!(
         "One record of {} is written to `{topic}`. It cannot be taken back.",

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use thalweg_admin::nodes;
-use thalweg_messages::admin::{AdminReply, AdminRequest, BalanceReport, PlannedMove};
+use thalweg_messages::admin::{AdminReply, AdminRequest, BalanceReport, MoveReason, PlannedMove};
 
 use super::health::racks_line;
 use crate::cli::Global;
@@ -19,6 +19,7 @@ use crate::progress;
 const TRAFFIC: Query = Query { prefixes: &["produced_", "fetched_", "requests_total"], detail: "node" };
 /// The interval of checks for progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+const LEADER_LOOKS_MAX: usize = 15;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -55,13 +56,12 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     if let Some(Command::Status) = arguments.command {
         return global.output().emit(&with_current_traffic(report(&mut cluster)?, cluster), text_of);
     }
-    let AdminReply::Plan(moves) = cluster.admin(&AdminRequest::Plan { without: None })? else {
-        return Err(Failure::new("cannot fetch the reassignment plan"));
-    };
+    let moves = plan(&mut cluster)?;
     if !arguments.dry_run {
         cluster.admin(&AdminRequest::Rebalance)?;
         if !arguments.no_wait {
             wait(&mut cluster)?;
+            check_leaders(&mut cluster, &moves)?;
         }
     }
     let done = !arguments.dry_run && !arguments.no_wait;
@@ -71,6 +71,30 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let sharing_racks = cluster::wait(nodes::redundancy(cluster.brokers()))?.sharing_racks;
     let text = |balanced: &Balanced| text_of_moves(balanced, arguments.dry_run) + &racks_line(&balanced.sharing_racks);
     global.output().emit(&Balanced { moves, done, short_of_space, sharing_racks }, text)
+}
+
+fn plan(cluster: &mut Cluster) -> Result<Vec<PlannedMove>, Failure> {
+    match cluster.admin(&AdminRequest::Plan { without: None })? {
+        AdminReply::Plan(moves) => Ok(moves),
+        _ => Err(Failure::new("cannot fetch the reassignment plan")),
+    }
+}
+
+/// The balancer tries each transfer of leadership once. Fails if one of the `planned` ones is still due.
+fn check_leaders(cluster: &mut Cluster, planned: &[PlannedMove]) -> Result<(), Failure> {
+    let is_left = |one: &PlannedMove| one.reason == MoveReason::Leader && planned.contains(one);
+    let mut left = Vec::new();
+    // The controller hears of a new leader a moment later.
+    for _ in 0..LEADER_LOOKS_MAX {
+        left =
+            plan(cluster)?.into_iter().filter(is_left).map(|one| format!("{}-{}", one.topic, one.partition)).collect();
+        if left.is_empty() {
+            return Ok(());
+        }
+        thread::sleep(LOOK_INTERVAL);
+    }
+    Err(Failure::new(format!("the moves are done, but these leaders have not changed: {}", commas(&left)))
+        .hint("a preferred leader must be up, in sync and on quick drives: see `thalweg cluster health`, and repeat"))
 }
 
 fn report(cluster: &mut Cluster) -> Result<BalanceReport, Failure> {
@@ -111,7 +135,7 @@ fn text_of_moves(balanced: &Balanced, is_plan: bool) -> String {
         );
     }
     if balanced.moves.is_empty() {
-        return "every node has its share\n".to_owned();
+        return "nothing can be moved, and every leader that can return to its preferred node is there\n".to_owned();
     }
     let mut table = Table::new(["partition", "from", "to", "why", "replicas"]);
     for one in &balanced.moves {
@@ -125,7 +149,7 @@ fn text_of_moves(balanced: &Balanced, is_plan: bool) -> String {
     }
     let end = match (is_plan, balanced.done) {
         (true, _) => "nothing was moved: run without --dry-run to apply the plan",
-        (false, true) => "every node has its share now",
+        (false, true) => "the moves are done",
         (false, false) => "balancing continues in the background: `thalweg cluster balance status` shows the progress",
     };
     format!("{}{end}\n", table.render())

@@ -7,6 +7,7 @@ use thalweg_admin::nodes;
 use crate::cli::Global;
 use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
+use crate::progress;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -22,6 +23,7 @@ struct Forgotten {
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let node = arguments.id;
     unregister(&mut Cluster::connect(global)?, node)?;
+    progress::note("note: its audit events are now only in its own files, and in the audit topic if that is on");
     global.output().emit(&Forgotten { node }, |done| format!("node {} is no longer in the cluster\n", done.node))
 }
 

@@ -1,5 +1,6 @@
 //! `thalweg node maintenance`
 
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -8,11 +9,12 @@ use serde::Serialize;
 use thalweg_admin::nodes;
 use thalweg_admin::outage::Outage;
 use thalweg_client::metadata::Partition;
-use thalweg_messages::admin::{AdminRequest, NodeState};
+use thalweg_messages::admin::{AdminReply, AdminRequest, NodeState};
 
 use super::Switch;
 use crate::cli::Global;
 use crate::cluster::{Cluster, wait};
+use crate::commands::config;
 use crate::failure::Failure;
 use crate::output::{commas, count};
 use crate::progress;
@@ -20,6 +22,7 @@ use crate::progress;
 /// The time between two checks of the node's leaders.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const PARTITIONS_NAMED_MAX: usize = 20;
+const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -86,18 +89,40 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 /// Warns of what needs the node.
 fn find_outage(cluster: &mut Cluster, node: i32) -> Result<Outage, Failure> {
     let quorum = wait(nodes::quorum(cluster.brokers()))?;
-    let outage = wait(Outage::without(cluster.brokers(), node, quorum.as_ref()))?;
+    let topics = cluster.topics()?.into_iter().map(|topic| topic.name).collect();
+    let settings = config::describe_topics(cluster, &topics, &[MIN_IN_SYNC.to_owned()]).unwrap_or_else(|failure| {
+        progress::note(format!("warning: {MIN_IN_SYNC} is not checked: {failure}"));
+        BTreeMap::new()
+    });
+    let min_in_sync = |topic: &str| settings.get(topic)?.first()?.value.as_deref()?.parse().ok();
+    let outage =
+        wait(Outage::without(cluster.brokers(), node, quorum.as_ref(), |topic| min_in_sync(topic).unwrap_or(1)))?;
 
     if outage.metadata {
         progress::note(format!("warning: without node {node}, the metadata has no majority of its voters"));
     }
-    if !outage.partitions.is_empty() {
-        let (named, others) = outage.partitions.split_at(outage.partitions.len().min(PARTITIONS_NAMED_MAX));
-        let more = if others.is_empty() { "" } else { ", and more; --json lists all" };
-        let partitions = count(outage.partitions.len() as u64, "partition");
-        progress::note(format!("warning: stopping node {node} takes {partitions} offline: {}{more}", commas(named)));
+    warn_of(node, "offline", &outage.partitions);
+    warn_of(node, &format!("below {MIN_IN_SYNC}"), &outage.refusing_writes);
+    if quorum.is_some() && replicas_of(cluster, node).is_some_and(|all| all > outage.replicas_checked) {
+        progress::note(format!("warning: node {node} also has partitions that you may not see, and that may need it"));
     }
     Ok(outage)
+}
+
+fn warn_of(node: i32, effect: &str, partitions: &[String]) {
+    if partitions.is_empty() {
+        return;
+    }
+    let (named, others) = partitions.split_at(partitions.len().min(PARTITIONS_NAMED_MAX));
+    let more = if others.is_empty() { "" } else { ", and more; --json lists all" };
+    let partitions = count(partitions.len() as u64, "partition");
+    progress::note(format!("warning: stopping node {node} takes {partitions} {effect}: {}{more}", commas(named)));
+}
+
+/// As the controller counts them.
+fn replicas_of(cluster: &mut Cluster, node: i32) -> Option<usize> {
+    let Ok(AdminReply::Balance(report)) = cluster.admin(&AdminRequest::Balance) else { return None };
+    report.nodes.iter().find(|share| share.node == node).map(|share| share.replicas)
 }
 
 fn standing(cluster: &mut Cluster, node: i32, state: NodeState) -> Result<Standing, Failure> {

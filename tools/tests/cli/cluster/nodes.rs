@@ -128,9 +128,9 @@ fn a_node_rests_and_the_load_is_spread_again_when_somebody_asks() {
     assert_eq!((planned["moves"].as_array().unwrap().len(), &planned["done"]), (4, &false.into()), "{planned}");
     assert!(run(&["cluster", "balance", "--dry-run"]).ok().contains("nothing was moved"));
     assert_eq!(replicas(), [12, 4]);
-    assert!(run(&["cluster", "balance"]).ok().contains("every node has its share now"));
+    assert!(run(&["cluster", "balance"]).ok().contains("the moves are done"));
     assert_eq!(replicas(), [8, 8]);
-    assert_eq!(run(&["cluster", "balance", "--dry-run"]).ok(), "every node has its share\n");
+    assert!(run(&["cluster", "balance", "--dry-run"]).ok().starts_with("nothing can be moved"));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::{named, path};
 use crate::http::Reply;
 use crate::params::Params;
 use crate::problem::{Problem, Result};
-use crate::ui::format::{count, number};
+use crate::ui::format::{self, count, number};
 use crate::ui::{Cell, Command, Done, Field, Form, Html, Link, Plan, Table};
 use crate::visit::{On, Visit};
 
@@ -28,7 +28,7 @@ fn back(group: &Listed) -> Link {
 }
 
 fn target(form: &Params, now_ms: i64, command: Command) -> Result<(Target, Command)> {
-    let number = || form.number::<i64>("at")?.ok_or_else(|| Problem::invalid("The number is missing."));
+    let number = || form.number::<i64>("number")?.ok_or_else(|| Problem::invalid("The number is missing."));
     Ok(match form.required("to")? {
         "earliest" => (Target::Earliest, command.flag("--to-earliest", true)),
         "latest" => (Target::Latest, command.flag("--to-latest", true)),
@@ -54,6 +54,7 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             .option("--topic", &named)
             .flag("--all-topics", named.is_empty());
         let ((target, command), mut client) = (target(&visit.form, visit.review.now_ms(), command)?, visit.client());
+        let time = if let Target::Time(unix_ms) = target { Some(unix_ms) } else { None };
         let goal = Goal { group: name.to_owned(), scopes, targets: Targets::Same(target), creates_share_group: false };
         let mut plan = only(reset::plan(&mut client, std::slice::from_ref(&group), &[goal]).await)?;
         // The coordinator would commit the other topics, and refuse only this one.
@@ -80,15 +81,16 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             .effect(format!("The group gets other offsets in {partitions}."))
             .effects((again > 0).then(|| format!("It will read {} again.", count(again, "record"))))
             .effects((skipped > 0).then(|| format!("It will skip {}.", count(skipped, "record"))))
+            .effects(
+                time.map(|unix_ms| format!("It goes on with the first records from {} UTC.", format::time(unix_ms))),
+            )
             .details([table])
             .confirms(name))
     };
     Form::new("Reset offsets", "Reset offsets", back(&group))
         .field(Field::choice("to", "Move to", TARGETS))
-        .field(
-            Field::text("at", "Time, offset or number")
-                .hint("A time is like `2026-11-20 07:00` in UTC, or `2h` for two hours ago."),
-        )
+        .field(Field::text("at", "Time").hint("Such as `2026-11-20 07:00` in UTC, or `2h` for two hours ago."))
+        .field(Field::number("number", "Offset or number"))
         .field(
             Field::text("topics", "Topics")
                 .hint("Such as `orders payments:0,2`. Empty for all in which the group has offsets."),

@@ -17,7 +17,10 @@ use crate::visit::{On, Visit};
 pub(super) async fn outage(visit: &Visit, node: i32) -> Result<Outage> {
     let mut client = visit.console.figures.client();
     let quorum = figures::quorum(&client).await;
-    Ok(Outage::without(&mut client, node, quorum.as_ref()).await?)
+    let (image, config) = (visit.image(), visit.console.broker.host().config());
+    let min_in_sync =
+        |name: &str| image.topic(name).map_or(1, |topic| config.topic_config(&topic.configs).min_insync_replicas);
+    Ok(Outage::without(&mut client, node, quorum.as_ref(), min_in_sync).await?)
 }
 
 /// Whether the node can be stopped, in sentences.
@@ -30,11 +33,14 @@ pub(super) fn verdict(visit: &Visit, outage: &Outage) -> Vec<String> {
     if outage.metadata {
         sentences.push("Without it, the metadata has no majority of its voters, so nothing can be changed.".to_owned());
     }
-    if !outage.partitions.is_empty() {
-        let visible = outage.partitions.iter().filter(|name| visit.may_see(On::Topic(partitions::split(name).0)));
-        let names = some(visible.map(|name| format!("`{name}`")));
-        let partitions = count(outage.partitions.len(), "partition");
-        sentences.push(format!("Stopping it takes {partitions} offline, for lack of a majority: {names}."));
+    for (names, effect) in [
+        (&outage.partitions, "offline, for lack of a majority"),
+        (&outage.refusing_writes, "below `min.insync.replicas`, so that writes fail"),
+    ] {
+        let visible = names.iter().filter(|name| visit.may_see(On::Topic(partitions::split(name).0)));
+        let visible = some(visible.map(|name| format!("`{name}`")));
+        let partitions = count(names.len(), "partition");
+        sentences.extend((!names.is_empty()).then(|| format!("Stopping it takes {partitions} {effect}: {visible}.")));
     }
     sentences
 }

@@ -48,13 +48,13 @@ impl Owner<'_> {
     }
 }
 
-/// All settings, or one with the values that it overrides. The broker sends no value for a secret.
-async fn describe(visit: &Visit, owner: Owner<'_>, key: Option<&str>) -> Result<Vec<Setting>> {
+/// Each has the values that it overrides. The broker sends no value for a secret.
+async fn describe(visit: &Visit, owner: Owner<'_>) -> Result<Vec<Setting>> {
     let (kind, name, to) = owner.resource();
     let resource = DescribeConfigsResource::default().with_resource_type(kind).with_resource_name(name);
     let request = DescribeConfigsRequest::default()
-        .with_resources(vec![resource.with_configuration_keys(key.map(|key| vec![text(key)]))])
-        .with_include_synonyms(key.is_some())
+        .with_resources(vec![resource.with_configuration_keys(None)])
+        .with_include_synonyms(true)
         .with_include_documentation(true);
     let result = match visit.client().call(to, &request).await {
         Err(thalweg_client::Error::UnknownBroker { id, .. }) => {
@@ -99,7 +99,7 @@ pub(super) fn in_base_unit(key: &str, value: &str) -> String {
 
 /// `form` is the address for changes, if the visitor may make them.
 async fn table(visit: &Visit, owner: Owner<'_>, form: Option<String>) -> Result<Html> {
-    let mut settings = describe(visit, owner, None).await?;
+    let mut settings = describe(visit, owner).await?;
     settings.sort_by(|a, b| (a.config_source, &a.name).cmp(&(b.config_source, &b.name)));
     let value = |it: &Setting| it.value.as_deref().unwrap_or_default().to_owned();
     let change = |it: &Setting| {
@@ -120,6 +120,29 @@ async fn table(visit: &Visit, owner: Owner<'_>, form: Option<String>) -> Result<
         .sortable("Source", source)
         .actions(|it| [if it.read_only || it.is_sensitive { None } else { change(it) }]);
     Ok(table.searchable().html(visit))
+}
+
+fn find<'a>(all: &'a [Setting], key: &str) -> Option<&'a Setting> {
+    all.iter().find(|setting| setting.name.as_str() == key)
+}
+
+/// The relation of a setting's present value to one layer of settings.
+#[derive(PartialEq, Eq)]
+enum Reach {
+    Overridden,
+    Own,
+    Inherited,
+}
+
+impl Reach {
+    /// A lower source goes first.
+    fn of(setting: &Setting, source: i8) -> Self {
+        match setting.config_source {
+            own if own == source => Self::Own,
+            own if (SET_ON_TOPIC..source).contains(&own) => Self::Overridden,
+            _ => Self::Inherited,
+        }
+    }
 }
 
 /// A value in a sentence.
@@ -149,25 +172,27 @@ impl<'a> Change<'a> {
         Ok(Self { key, value: visit.form.get("unset").is_none().then_some(value) })
     }
 
-    /// The value that holds now, and the one that holds after this change in the layer `source`.
-    fn effect(&self, setting: &Setting, source: i8) -> [String; 2] {
-        // A default may have another name and unit, such as `log.retention.hours`.
-        let layers = setting.synonyms.iter().filter_map(|it| Some((it.source, it.name.as_str(), it.value.as_deref()?)));
-        let first = |source_min: i8| match layers.clone().find(|(source, ..)| *source >= source_min) {
-            Some((_, name, value)) if name == self.key => Some(described(name, value)),
-            Some((_, name, value)) => Some(format!("{} of `{name}`", described(name, value))),
-            None => None,
+    /// The value that holds now, and the one that holds after this change in the layer `source`. `all` has the setting.
+    fn effect(&self, all: &[Setting], source: i8) -> Option<[String; 2]> {
+        let setting = find(all, self.key)?;
+        let of = |name: &str, value: &str| match name == self.key {
+            true => described(name, value),
+            false => format!("{} of `{name}`", described(name, value)),
         };
+        // Without a value in milliseconds, one such as `log.retention.hours` holds.
+        let stem = self.key.strip_suffix("ms").unwrap_or(self.key);
+        let mut coarser = ["minutes", "hours"].into_iter().filter_map(|unit| find(all, &format!("{stem}{unit}")));
+        let fallback = coarser.find_map(|other| Some(of(&other.name, other.value.as_deref()?)));
+        let fallback = fallback.unwrap_or_else(|| "no value".to_owned());
 
-        let own = setting.value.as_deref().map(|value| described(self.key, value));
-        let before = own.or_else(|| first(0)).unwrap_or_else(|| "no value".to_owned());
-        let after = match &self.value {
-            _ if setting.config_source < source => before.clone(),
-            Some(value) => described(self.key, value),
-            None if setting.config_source > source => before.clone(),
-            None => first(source + 1).unwrap_or_else(|| "its default".to_owned()),
+        let before = setting.value.as_deref().map_or_else(|| fallback.clone(), |value| of(self.key, value));
+        let mut inherited = setting.synonyms.iter().filter(|synonym| synonym.source > source);
+        let after = match (&self.value, Reach::of(setting, source)) {
+            (_, Reach::Overridden) | (None, Reach::Inherited) => before.clone(),
+            (Some(value), _) => of(self.key, value),
+            (None, Reach::Own) => inherited.find_map(|it| Some(of(&it.name, it.value.as_deref()?))).unwrap_or(fallback),
         };
-        [before, after]
+        Some([before, after])
     }
 
     fn may_delete_records(&self, before: Option<&str>) -> bool {

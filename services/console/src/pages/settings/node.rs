@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use thalweg_model::security::acl::Operation;
 
-use super::{Change, Owner, SET_ON_ALL_NODES, SET_ON_NODE, describe, forecast, send, table};
+use super::{Change, Owner, Reach, SET_ON_ALL_NODES, SET_ON_NODE, describe, find, forecast, send, table};
 use crate::http::Reply;
 use crate::problem::{Problem, Result};
 use crate::ui::format::some;
@@ -42,8 +42,8 @@ pub(crate) async fn alter(visit: &Visit) -> Result<Reply> {
 async fn plan(visit: &Visit, id: i32) -> Result<Plan<'_>> {
     let change = Change::of(visit)?;
     let key = change.key;
-    let of_node = describe(visit, Owner::Node(id), None).await?;
-    let Some(setting) = of_node.iter().find(|setting| setting.name.as_str() == key) else {
+    let of_node = describe(visit, Owner::Node(id)).await?;
+    let Some(setting) = find(&of_node, key) else {
         return Err(Problem::unknown("setting", key, of_node.iter().map(|setting| setting.name.as_str())));
     };
     if setting.is_sensitive {
@@ -81,18 +81,21 @@ async fn plan(visit: &Visit, id: i32) -> Result<Plan<'_>> {
 /// One sentence for the nodes with the same values, and whether any node may keep less afterwards.
 async fn effects(visit: &Visit, change: &Change<'_>, nodes: &[i32], source: i8) -> (Vec<String>, bool) {
     let key = change.key;
-    let described = join_all(nodes.iter().map(|node| describe(visit, Owner::Node(*node), Some(key)))).await;
+    let described = join_all(nodes.iter().map(|node| describe(visit, Owner::Node(*node)))).await;
 
     let mut by_effect = BTreeMap::<String, Vec<i32>>::new();
     let mut may_delete = false;
     for (node, settings) in nodes.iter().zip(described) {
-        let setting = settings.ok().and_then(|mut settings| settings.pop());
-        may_delete |= change.may_delete_records(setting.as_ref().and_then(|setting| setting.value.as_deref()));
-        let effect = match setting.map(|setting| (setting.config_source < source, change.effect(&setting, source))) {
+        let all = settings.unwrap_or_default();
+        let setting = find(&all, key);
+        let is_overridden = setting.is_some_and(|setting| Reach::of(setting, source) == Reach::Overridden);
+        may_delete |= change.may_delete_records(setting.and_then(|setting| setting.value.as_deref()));
+
+        let effect = match change.effect(&all, source) {
             None => "is unknown, for lack of an answer".to_owned(),
-            Some((true, [own, _])) => format!("stays {own}, because the node's own value goes first"),
-            Some((_, [before, after])) if before == after => format!("stays {before}"),
-            Some((_, [before, after])) => format!("changes from {before} to {after}"),
+            Some([own, _]) if is_overridden => format!("stays {own}, because the node's own value goes first"),
+            Some([before, after]) if before == after => format!("stays {before}"),
+            Some([before, after]) => format!("changes from {before} to {after}"),
         };
         by_effect.entry(effect).or_default().push(*node);
     }

@@ -4,7 +4,7 @@ use thalweg_model::config::tables::topic_keys;
 use thalweg_model::security::acl::Operation;
 use thalweg_text::near::suggestion;
 
-use super::{Change, Owner, SET_ON_TOPIC, describe, forecast, send, table};
+use super::{Change, Owner, SET_ON_TOPIC, describe, find, forecast, send, table};
 use crate::http::Reply;
 use crate::pages::topics::{page, path};
 use crate::problem::{Problem, Result};
@@ -32,9 +32,9 @@ pub(crate) async fn alter(visit: &Visit) -> Result<Reply> {
         let change = Change::of(visit)?;
         let key = change.key;
         send(visit, owner, &change, true).await.map_err(|problem| with_suggestion(problem, [key].into_iter()))?;
-        let setting = describe(visit, owner, Some(key)).await?.pop().unwrap_or_default();
-        let [before, after] = change.effect(&setting, SET_ON_TOPIC);
-        let may_delete = change.may_delete_records(setting.value.as_deref());
+        let all = describe(visit, owner).await?;
+        let [before, after] = change.effect(&all, SET_ON_TOPIC).ok_or_else(|| Problem::unknown("setting", key, []))?;
+        let may_delete = change.may_delete_records(find(&all, key).and_then(|setting| setting.value.as_deref()));
         let forecast = losses::table(visit, &forecast(visit, owner, &change).await);
 
         let command = Command::new("topic alter")

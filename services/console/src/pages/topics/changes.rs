@@ -149,13 +149,16 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
         visit.require(Operation::Delete, On::Topic(name))?;
         let (until, before) = match visit.form.get("before") {
             Some("offset") => {
-                let offset = visit.form.number::<i64>("at")?.filter(|offset| *offset >= 0);
+                let offset = visit.form.number::<i64>("offset")?.filter(|offset| *offset >= 0);
                 let offset = offset.ok_or_else(|| Problem::invalid("The offset is missing."))?;
                 (Until { offset: Some(offset), ..Until::default() }, offset.to_string())
             }
             Some("end") => (Until { end: true, ..Until::default() }, "end".to_owned()),
             _ => {
                 let unix_ms = visit.form.time_ms("at", visit.review.now_ms())?;
+                if unix_ms > visit.review.now_ms() {
+                    return Err(Problem::invalid(format!("{} UTC lies in the future.", format::time(unix_ms))));
+                }
                 (Until { unix_ms: Some(unix_ms), ..Until::default() }, format!("@{}", format_ms(unix_ms)))
             }
         };
@@ -190,7 +193,8 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
             "Delete the records",
             [("time", "before a time"), ("offset", "before an offset"), ("end", "all of them")],
         ))
-        .field(Field::text("at", "Time or offset").hint("Such as `2026-11-20 07:00` in UTC, or `7d` for a week ago."))
+        .field(Field::text("at", "Time").hint("Such as `2026-11-20 07:00` in UTC, or `7d` for a week ago."))
+        .field(Field::number("offset", "Offset").hint("The first one to keep."))
         .field(Field::text("partitions", "Partitions").hint("Such as `0,2`. Empty for all."))
         .run(visit, plan)
         .await

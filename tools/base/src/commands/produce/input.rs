@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Once;
 
+use thalweg_text::files::key_order::KeyOrder;
 use thalweg_text::files::unicode::{self, Content};
 use thalweg_text::files::{Options, Record, csv, json};
 
@@ -84,11 +85,12 @@ impl<'a> Input<'a> {
                 (records.map_err(|failure| failure.context(&name))?, format!("{name}: {unit}"))
             }
         };
+        let mut order = KeyOrder::default();
         Ok(records.zip(1..).map(move |((number, record), count)| {
             unread_bytes.set(RECORD_SIZE_MAX_BYTES);
             let record = record.and_then(|record| self.schemas.encode(record, self.arguments));
-            let record =
-                if count > self.arguments.skip { record.and_then(|record| gate.admit(record)) } else { record };
+            let is_skipped = count <= self.arguments.skip;
+            let record = if is_skipped { record } else { record.and_then(|record| gate.admit(record, &mut order)) };
             record.map_err(|failure| failure.context(format_args!("{place} {number}")))
         }))
     }

@@ -1,12 +1,15 @@
 //! The topic's rules, applied before a record is sent.
 
+use std::collections::BTreeMap;
+
 use thalweg_admin::topic_settings;
 use thalweg_client::metadata::Topic;
 use thalweg_client::producer::Config;
 use thalweg_messages::loss::LossKind;
 use thalweg_protocol::records::Compression;
-use thalweg_text::files::Record;
-use thalweg_text::files::intake::{Admitted, Intake, Rules};
+use thalweg_text::files::intake::{Admitted, Intake, Rules, Timestamps};
+use thalweg_text::files::key_order::{Arrival, KeyOrder};
+use thalweg_text::files::{Record, Written};
 
 use super::Arguments;
 use crate::cluster::{Cluster, wait};
@@ -16,6 +19,7 @@ use crate::{progress, time};
 pub(super) struct Gate {
     intake: Intake,
     accepts_expired: bool,
+    accepts_json: bool,
 }
 
 impl Gate {
@@ -28,11 +32,17 @@ impl Gate {
         is_finite: bool,
     ) -> Self {
         let settings = wait(topic_settings::if_allowed(cluster.brokers(), &topic.name, &Rules::SETTINGS));
-        let mut rules = Rules::of(&settings.unwrap_or_default());
+        let warn = |failure: &Failure| progress::note(format!("warning: the records are not checked first: {failure}"));
+        let has_timestamps = arguments.json_lines || matches!(arguments.timestamp, Some(Timestamps::At(_)));
+        if has_timestamps && settings.as_ref().is_ok_and(BTreeMap::is_empty) && !arguments.quiet {
+            progress::note("warning: you may not read the topic's settings, so its retention may delete old records");
+        }
+
+        let mut rules = Rules::of(&settings.inspect_err(warn).unwrap_or_default());
         if config.codec != Compression::None.into() {
             rules.batch_bytes_max = None;
         }
-        if rules.replaces_timestamps && (arguments.json_lines || arguments.timestamp.is_some()) && !arguments.quiet {
+        if rules.replaces_timestamps && has_timestamps && !arguments.quiet {
             progress::note("warning: the topic has LogAppendTime, so the broker replaces the records' timestamps");
         }
 
@@ -42,12 +52,19 @@ impl Gate {
             may_grow: !is_finite,
             rules,
             placement: arguments.partitions,
-            timestamp_ms: arguments.timestamp,
+            timestamps: arguments.timestamp.unwrap_or_default(),
         };
-        Self { intake, accepts_expired: arguments.accept.consent().accepts(LossKind::ExpiredRecords) }
+        let accepts_expired = arguments.accept.consent().accepts(LossKind::ExpiredRecords);
+        Self { intake, accepts_expired, accepts_json: arguments.as_json }
     }
 
-    pub(super) fn admit(&self, mut record: Record) -> Result<Record, Failure> {
+    pub(super) fn admit(&self, mut record: Record, order: &mut KeyOrder) -> Result<Record, Failure> {
+        if record.written == Written::AsJsonOnly && !self.accepts_json {
+            return Err(Failure::new("it was decoded with a schema, and would be written as JSON text")
+                .hint("--schema encodes it again, and --as-json writes the text"));
+        }
+        order.check(Arrival::of(&record, &self.intake))?;
+
         let admitted = self
             .intake
             .admit(&mut record, time::now_ms())

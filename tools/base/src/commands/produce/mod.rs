@@ -15,7 +15,7 @@ use thalweg_admin::scope::check_partitions;
 use thalweg_client::producer::{Config, NewRecord, Producer};
 use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_protocol::{TimestampMs, records};
-use thalweg_text::files::intake::Placement;
+use thalweg_text::files::intake::{Placement, Timestamps};
 use thalweg_text::files::{Options, Record};
 
 use crate::client::{Overrides, property};
@@ -62,6 +62,9 @@ pub struct Arguments {
     /// With --json-lines: drop fields that are no part of a record
     #[arg(long, requires = "json_lines")]
     ignore_unknown_fields: bool,
+    /// With --json-lines: write decoded keys and values as JSON text, without a schema
+    #[arg(long, requires = "json_lines")]
+    as_json: bool,
     /// Each JSON object, alone or in an array, is a record's value
     #[arg(long, group = "objects")]
     json_values: bool,
@@ -87,7 +90,7 @@ pub struct Arguments {
     skip: u64,
     /// The timestamp of every record, such as `now`, 2026-11-20T07:00:00Z or Unix milliseconds
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = timestamp)]
-    timestamp: Option<i64>,
+    timestamp: Option<Timestamps>,
     /// The key of every record
     #[arg(short, long)]
     key: Option<String>,
@@ -189,8 +192,12 @@ fn placement() -> impl TypedValueParser<Value = Placement> {
     names.map(|name| Placement::named(&name).unwrap_or_default())
 }
 
-fn timestamp(text: &str) -> Result<i64, &'static str> {
-    time::parse(text, time::now_ms()).filter(|ms| *ms >= 0).ok_or("expected a time such as 2026-11-20T07:00:00Z")
+fn timestamp(text: &str) -> Result<Timestamps, &'static str> {
+    if text == "now" {
+        return Ok(Timestamps::Now);
+    }
+    let unix_ms = time::parse(text, time::now_ms()).filter(|ms| *ms >= 0);
+    unix_ms.map(Timestamps::At).ok_or("expected a time such as 2026-11-20T07:00:00Z")
 }
 
 pub fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
