@@ -93,9 +93,13 @@ fn doubt(forks: &Forks, offset: i64, epoch: Option<i32>, is_member: bool, now: T
         Some(epoch) => epoch < last.epoch.0,
         None => !is_member && recent_fork.is_some(),
     };
-    let is_in_kept_log = |fork: &Fork| fork.offset < fork.kept_end && fork.offset.0 < offset;
+    // Only the log can tell whether these records are of the commit's epoch.
+    let may_be_other = |fork: &Fork| {
+        let is_in_kept_log = fork.offset < fork.kept_end && fork.offset.0 < offset;
+        is_in_kept_log || fork.source_left_at.is_some_and(|left_at| left_at.0 < offset)
+    };
     let needs_answer = recent().any(|fork| fork.cause == ForkCause::Failback)
-        || epoch.is_some_and(|epoch| forks.above(LeaderEpoch(epoch)).any(is_in_kept_log));
+        || epoch.is_some_and(|epoch| forks.above(LeaderEpoch(epoch)).any(may_be_other));
     is_doubtful.then_some(Doubt { recent_fork, needs_answer })
 }
 

@@ -252,12 +252,11 @@ impl<S: Site> Copier<S> {
         };
     }
 
-    /// The copy notices a loss at its own end, but a cut needs the first record that the source has lost.
+    /// The copy notices a loss at its own end, but cuts and forks need the first record that the source has lost.
     async fn follow(self: &Rc<Self>, replica: &Rc<Replica>, route: &follow::Route) -> Result<()> {
         let outcome = follow::follow(self, replica, route).await;
         if let Err(Error::Stopped(stop)) = &outcome
             && let Some(noticed) = stop.lost_from()
-            && self.run.link.has_cuts
         {
             replica.status.borrow_mut().confirmed_epoch = None;
             let fork = self.find_fork(replica).await?;

@@ -217,7 +217,7 @@ impl Forks {
     /// the log's nearest epochs. The result is zero if that offset is unknown, and `None` if no fork shows the epoch to
     /// be of another history.
     pub fn offset_of_missing(&self, epoch: LeaderEpoch, around: Range<LeaderEpoch>) -> Option<KafkaOffset> {
-        let next = self.above(epoch).next()?;
+        let first = self.above(epoch).next()?;
         let is_near = |other: LeaderEpoch| u64::from(other.0.abs_diff(epoch.0)) < ELECTIONS_MAX;
 
         // A fork of this partition began the epoch's history, and the log has none of its records.
@@ -227,9 +227,9 @@ impl Forks {
         }
 
         // A restore or a failover knows only the history that it continues. Another one may have left that anywhere.
-        let has_siblings = matches!(next.cause, ForkCause::Restore | ForkCause::Failover)
-            && self.own().any(|fork| fork.number == next.number);
-        let is_continued = is_near(around.start) || is_near(next.known_epoch);
+        let next = self.own().filter(|fork| fork.epoch > epoch).last()?;
+        let has_siblings = matches!(next.cause, ForkCause::Restore | ForkCause::Failover);
+        let is_continued = [around.start, first.known_epoch, next.known_epoch].into_iter().any(is_near);
         // Links ask for the epoch before one of the log's, to learn where that one begins.
         let asks_for_start = epoch.0 + 1 == around.end.0;
         if has_siblings && !is_continued && !asks_for_start {

@@ -127,6 +127,7 @@ fn a_missing_epoch_is_valid_up_to_where_its_history_left() {
         (&failed_over, 500_000, 0..600_000, Some(10), "a rehearsal before a failover"),
         (&failed_over, 1, 0..600_000, Some(20), "the source after that failover's cut"),
         (&failed_over, 510_001, 0..600_000, Some(20), "the mirror's leader between the two"),
+        (&failed_over, 10_003, 0..600_000, Some(0), "a recovery of the source between the two"),
         (&restored, 4, 3..600_000, Some(20), "the lost original after the cut"),
         (&restored, 500_000, 3..600_000, Some(0), "another restore"),
         (&restored, 599_999, 3..600_000, Some(20), "the start of the restored history"),
