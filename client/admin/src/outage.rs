@@ -2,9 +2,10 @@
 
 use serde::Serialize;
 use thalweg_client::Brokers;
+use thalweg_messages::admin::NodeState;
 use thalweg_protocol::messages::describe_quorum_response::PartitionData;
 
-use crate::{Result, reassign, voters};
+use crate::{Result, nodes, reassign, voters};
 
 #[derive(Debug, Default, Serialize)]
 pub struct Outage {
@@ -26,7 +27,11 @@ impl Outage {
         quorum: Option<&PartitionData>,
         min_in_sync: impl Fn(&str) -> usize,
     ) -> Result<Self> {
-        let running = brokers.running_nodes().await?;
+        // Another node in maintenance may be stopped at any time.
+        let states = nodes::states(brokers).await?;
+        let mut running = brokers.running_nodes().await?;
+        running.retain(|other| states.get(other) != Some(&NodeState::Maintenance));
+
         let moving = reassign::ongoing(brokers).await?;
         let metadata = quorum.is_none_or(|quorum| needs(&voters::ids(quorum), node, |other| running.contains(other)));
 

@@ -89,6 +89,15 @@ impl Params {
         self.get(name).map(|text| text.parse().map_err(|_| invalid(text))).transpose()
     }
 
+    /// For a position in a log, which ends at the present.
+    pub(crate) fn past_time_ms(&self, name: &str, now_ms: i64) -> Result<i64> {
+        let unix_ms = self.time_ms(name, now_ms)?;
+        if unix_ms > now_ms {
+            return Err(Problem::invalid(format!("{} UTC lies in the future.", crate::ui::format::time(unix_ms))));
+        }
+        Ok(unix_ms)
+    }
+
     /// A time such as `-15m` counts from `now_ms`.
     pub(crate) fn time_ms(&self, name: &str, now_ms: i64) -> Result<i64> {
         let text = self.get(name).unwrap_or_default();

@@ -139,13 +139,18 @@ fn from_envelope(object: &RawValue, options: &Options<'_>) -> Result<Record, Fla
     // With a schema for the values, a decoded key gets its own schema back.
     let key_schema = if is_encoded { fields.origin("key") } else { None };
     let value_schema = if options.encodes_values { fields.origin("value") } else { None };
-    let loses_schema = !is_encoded && fields.origin("key").or(fields.origin("value")).is_some();
+    let loses_key_schema = !is_encoded && fields.origin("key").is_some();
+    let loses_schema = loses_key_schema || (!options.encodes_values && fields.origin("value").is_some());
     Ok(Record {
         key: fields
             .bytes("key", options.encodes_keys || key_schema.is_some())?
             .or_else(|| encoded_null(key_schema.as_deref())),
         value: fields.bytes("value", options.encodes_values)?.or_else(|| encoded_null(value_schema.as_deref())),
-        written: if loses_schema { Written::AsJsonOnly } else { Written::AsLine { key_schema, value_schema } },
+        written: if loses_schema {
+            Written::AsJsonOnly { key_schema }
+        } else {
+            Written::AsLine { key_schema, value_schema }
+        },
         headers,
         partition,
         topic_partitions,

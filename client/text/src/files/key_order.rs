@@ -44,17 +44,16 @@ impl KeyOrder {
     pub fn check(&mut self, arrival: Option<Arrival>) -> Result<(), Flaw> {
         let Some(next) = arrival else { return Ok(()) };
         let last = self.0.get(&next.key_hash).copied();
+        let is_newer = |last: &Arrival| last.partition != next.partition && last.timestamp_ms > next.timestamp_ms;
+        if let Some(Arrival { partition, .. }) = last.filter(is_newer) {
+            let problem = format!("its key has a newer record in partition {partition}, which this one would replace");
+            return Err(Flaw::new(problem).hint("copy older records first, or accept this with `--partitions by-key`"));
+        }
+
         if last.is_some() || self.0.len() < KEYS_MAX {
             self.0.insert(next.key_hash, next);
         }
-
-        match last.filter(|last| last.partition != next.partition && last.timestamp_ms > next.timestamp_ms) {
-            None => Ok(()),
-            Some(Arrival { partition, .. }) => Err(Flaw::new(format!(
-                "its key has a newer record in partition {partition}, which compaction would replace with this one"
-            ))
-            .hint("copy the older records first, or accept this order with `--partitions by-key`")),
-        }
+        Ok(())
     }
 }
 

@@ -40,8 +40,10 @@ pub enum Written {
     AsText,
     /// Encoded already.
     AsStored,
-    /// A part was decoded, and no schema encodes it again.
-    AsJsonOnly,
+    /// A part was decoded, and no schema encodes it again. The key may still be encoded.
+    AsJsonOnly {
+        key_schema: Option<String>,
+    },
     AsRow {
         has_semicolons: bool,
     },
@@ -56,7 +58,10 @@ impl Written {
     pub fn notation(&self, side: Side) -> Notation<'_> {
         match (self, side) {
             (Self::AsRow { has_semicolons }, _) => Notation::Cells { may_group_digits: *has_semicolons },
-            (Self::AsLine { key_schema: Some(origin), .. }, Side::Key)
+            (
+                Self::AsLine { key_schema: Some(origin), .. } | Self::AsJsonOnly { key_schema: Some(origin) },
+                Side::Key,
+            )
             | (Self::AsLine { value_schema: Some(origin), .. }, Side::Value) => Notation::Decoded { origin },
             _ => Notation::Text,
         }

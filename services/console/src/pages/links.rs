@@ -89,7 +89,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let mut link = found.ok_or_else(|| Problem::missing(format!("No link is named `{}`.", visit.name())))?;
     let (badge, count) = (state(&link), link.mirrors.len());
     link.mirrors.retain(|mirror| visit.may_see(On::Topic(&mirror.name)));
-    if link.mirrors.len() < count {
+    if !visit.sees_all_topics() {
         // They may name topics.
         link.problems.clear();
     }

@@ -163,7 +163,7 @@ impl ReadFile {
         conversions: &mut Conversions,
         differences: &mut BTreeSet<String>,
     ) -> Result<(), Unread> {
-        if record.written == Written::AsJsonOnly {
+        if matches!(record.written, Written::AsJsonOnly { .. }) {
             if !self.accepts_json {
                 let flaw = Flaw::new("it was decoded with a schema, and would be written as JSON text");
                 return Err(flaw

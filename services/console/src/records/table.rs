@@ -83,7 +83,7 @@ pub(super) fn record(
         topic_partitions: parsed(&partitions, "its topic_partitions is no number", |text| text.parse().ok())?,
         timestamp: parsed(&time, "its timestamp is no time", |text| thalweg_text::time::parse(text, now_ms))?,
         written: match default_schema {
-            None if key_schema.is_some() || value_schema.is_some() => Written::AsJsonOnly,
+            None if key_schema.is_some() || value_schema.is_some() => Written::AsJsonOnly { key_schema: None },
             None => Written::AsText,
             default_schema => Written::AsLine { key_schema, value_schema: value_schema.or(default_schema) },
         },

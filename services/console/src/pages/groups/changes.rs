@@ -33,7 +33,7 @@ fn target(form: &Params, now_ms: i64, command: Command) -> Result<(Target, Comma
         "earliest" => (Target::Earliest, command.flag("--to-earliest", true)),
         "latest" => (Target::Latest, command.flag("--to-latest", true)),
         "time" => {
-            let unix_ms = form.time_ms("at", now_ms)?;
+            let unix_ms = form.past_time_ms("at", now_ms)?;
             (Target::Time(unix_ms), command.option("--to-datetime", [format_ms(unix_ms)]))
         }
         "offset" => (Target::Offset(number()?), command.option("--to-offset", [number()?])),

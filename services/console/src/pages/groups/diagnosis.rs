@@ -160,7 +160,8 @@ fn by_progress(lag: &GroupLag, progress: &Progress) -> Diagnosis {
             format!("{} are stuck, and have not moved for {time}.", count(stuck.len(), "partition")),
             format!("Look at the members that read {}.", some(stuck.iter().copied().map(name))),
         ),
-        [] if lag.lag as f64 <= read * NORMAL_SECONDS || read == 0.0 => {
+        [] if read == 0.0 => return at_first_sight(lag),
+        [] if lag.lag as f64 <= read * NORMAL_SECONDS => {
             (Tone::Good, "The group keeps up. Its lag is the distance between its commits.".to_owned(), String::new())
         }
         [] if read <= arrived => (
@@ -253,6 +254,7 @@ mod tests {
             ("Stable", &[0, 1], &[(1, None), (99, None)], "nearly all of it in `t-1`"),
             ("Stable", &[0, 1], &[(3, Some((50, 50))), (99, Some((0, 50)))], "One partition is stuck: `t-1`"),
             ("Stable", &[0, 1], &[(3, Some((50, 50))), (1, Some((0, 1)))], "keeps up"),
+            ("Stable", &[0], &[(100_000, Some((0, 100_000)))], "The group lags by"),
             ("Stable", &[0, 1], &[(9, Some((0, 0))), (9, Some((0, 5)))], "committed nothing"),
             ("Stable", &[0], &[(5000, Some((100, 300)))], "too slow: it reads 10 records/s, and 30 arrive"),
             ("Stable", &[0], &[(5000, Some((300, 100)))], "catching up"),

@@ -155,10 +155,7 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
             }
             Some("end") => (Until { end: true, ..Until::default() }, "end".to_owned()),
             _ => {
-                let unix_ms = visit.form.time_ms("at", visit.review.now_ms())?;
-                if unix_ms > visit.review.now_ms() {
-                    return Err(Problem::invalid(format!("{} UTC lies in the future.", format::time(unix_ms))));
-                }
+                let unix_ms = visit.form.past_time_ms("at", visit.review.now_ms())?;
                 (Until { unix_ms: Some(unix_ms), ..Until::default() }, format!("@{}", format_ms(unix_ms)))
             }
         };

@@ -89,8 +89,11 @@ impl<'a> Input<'a> {
         Ok(records.zip(1..).map(move |((number, record), count)| {
             unread_bytes.set(RECORD_SIZE_MAX_BYTES);
             let record = record.and_then(|record| self.schemas.encode(record, self.arguments));
-            let is_skipped = count <= self.arguments.skip;
-            let record = if is_skipped { record } else { record.and_then(|record| gate.admit(record, &mut order)) };
+            let record = if count > self.arguments.skip {
+                record.and_then(|record| gate.admit(record, &mut order))
+            } else {
+                record.inspect(|record| gate.skip(record, &mut order))
+            };
             record.map_err(|failure| failure.context(format_args!("{place} {number}")))
         }))
     }

@@ -35,7 +35,9 @@ impl Gate {
         let warn = |failure: &Failure| progress::note(format!("warning: the records are not checked first: {failure}"));
         let has_timestamps = arguments.json_lines || matches!(arguments.timestamp, Some(Timestamps::At(_)));
         if has_timestamps && settings.as_ref().is_ok_and(BTreeMap::is_empty) && !arguments.quiet {
-            progress::note("warning: you may not read the topic's settings, so its retention may delete old records");
+            progress::note(
+                "warning: you may not read the topic's settings, so the records' age and order are not checked",
+            );
         }
 
         let mut rules = Rules::of(&settings.inspect_err(warn).unwrap_or_default());
@@ -58,8 +60,13 @@ impl Gate {
         Self { intake, accepts_expired, accepts_json: arguments.as_json }
     }
 
+    /// An earlier run may have written the record, so later ones must not replace it with older ones either.
+    pub(super) fn skip(&self, record: &Record, order: &mut KeyOrder) {
+        let _ = order.check(Arrival::of(record, &self.intake));
+    }
+
     pub(super) fn admit(&self, mut record: Record, order: &mut KeyOrder) -> Result<Record, Failure> {
-        if record.written == Written::AsJsonOnly && !self.accepts_json {
+        if matches!(record.written, Written::AsJsonOnly { .. }) && !self.accepts_json {
             return Err(Failure::new("it was decoded with a schema, and would be written as JSON text")
                 .hint("--schema encodes it again, and --as-json writes the text"));
         }
