@@ -16,7 +16,8 @@ export function keepForms() {
   if (!(form instanceof HTMLFormElement)) return;
   form.addEventListener("submit", () => history.replaceState({ sent: [...new FormData(form)].filter(isText) }, ""));
   const [arrival] = performance.getEntriesByType("navigation");
-  if (!(arrival instanceof PerformanceNavigationTiming && arrival.type === "back_forward" && history.state?.sent)) return;
+  const isBack = arrival instanceof PerformanceNavigationTiming && arrival.type === "back_forward";
+  if (!isBack || !history.state?.sent) return;
 
   const sent = new Map(history.state.sent);
   for (const field of fieldsOf(form)) {

@@ -84,7 +84,7 @@ fn json_has_every_field_in_one_line_each() {
     let topic = topic_of_ten(broker.bootstrap(), "json");
     let read = thalweg(broker.bootstrap(), &["consume", &topic, "-n", "1", "--json"]).ok();
     let expected = format!(
-        "{{\"topic\":\"{topic}\",\"partition\":0,\"offset\":0,\"timestamp\":1700000000000,\"key\":\"k0\",\"value\":\"v0\",\"headers\":[]}}\n"
+        "{{\"topic\":\"{topic}\",\"partition\":0,\"offset\":0,\"timestamp\":1700000000000,\"key\":\"k0\",\"value\":\"v0\",\"headers\":[],\"topic_partitions\":1}}\n"
     );
     assert_eq!(read, expected);
 }

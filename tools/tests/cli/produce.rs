@@ -177,7 +177,9 @@ fn the_gapless_guarantee_writes_nothing_after_a_refused_record() {
     let (broker, topic) = (broker(), unique("gapless"));
     let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);
     run(&["topic", "create", &topic, "-p", "1", "-c", "max.message.bytes=1000"]).ok();
-    let properties = ["-X", "batch.num.messages=1", "-X", "enable.gapless.guarantee=true"];
-    run(&[&["produce", &topic, "first", &"v".repeat(2000), "third", "fourth"][..], &properties].concat()).failed();
+    // Only the broker checks the size of a compressed batch.
+    let properties = ["-z", "gzip", "-X", "batch.num.messages=1", "-X", "enable.gapless.guarantee=true"];
+    let large: String = (0..2000_u64).map(|number| number.pow(3).to_string()).collect();
+    run(&[&["produce", &topic, "first", &large, "third", "fourth"][..], &properties].concat()).failed();
     assert_eq!(run(&["consume", &topic, "-e"]).ok(), "first\n");
 }

@@ -146,8 +146,8 @@ fn a_decoded_copy_has_the_same_bytes() {
         &lines,
         &[r#""branches":{"":"Cancelled"}"#, r#""message":"shop.Order""#, r#""key_base64":"AAAAAAGBgQE=""#],
     );
-    for options in ["", "--key-schema from-key --key-message Order"] {
-        let refused = site.pipe(lines.clone(), &format!("produce to --json-lines {options}"));
+    for options in ["", " --key-schema from-key --key-message Order"] {
+        let refused = site.pipe(lines.clone(), &format!("produce to --json-lines{options}"));
         assert_says(refused.failed(), &["line 1", "as JSON text", "--as-json"]);
     }
     site.pipe(lines, "produce to --json-lines --schema from-value").ok();

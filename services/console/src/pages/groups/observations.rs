@@ -62,7 +62,9 @@ impl Observations {
 fn progress(earlier: &[&Observation], now: &Observation, lag: &GroupLag) -> Option<Progress> {
     let recent = earlier.iter().rfind(|it| now.at - it.at >= WINDOW_MIN)?;
     let is_reading = now.has_read_since(recent);
-    let before = if is_reading { earlier.first()? } else { recent };
+    // The first ones may precede the group's first commits.
+    let oldest = earlier.iter().find(|it| it.offsets.len() >= recent.offsets.len())?;
+    let before = if is_reading { oldest } else { recent };
 
     let later = earlier.iter().skip(1).chain([&now]);
     let steps = earlier.iter().zip(later).filter(|(first, second)| second.has_read_since(first)).count();
@@ -98,12 +100,12 @@ impl Observation {
 mod tests {
     use super::*;
 
-    /// The last progress of a group that is seen every five seconds, with these members and offsets.
+    /// The last progress of a group that is seen every five seconds, with these members and offsets. -1 is none.
     fn last(seen: &[(u64, i64)]) -> Option<(u64, bool)> {
         let (all, start) = (Observations::default(), Instant::now());
         let compared = (0..).zip(seen).map(|(step, (members, read))| {
             let at = start + Duration::from_secs(5 * step);
-            let offsets = HashMap::from([(("t".to_owned(), 0), (*read, 100))]);
+            let offsets = (*read >= 0).then(|| (("t".to_owned(), 0), (*read, 100))).into_iter().collect();
             all.compare_at(Observation { group: "g".to_owned(), members: *members, at, offsets }, &GroupLag::default())
         });
         compared.collect::<Vec<_>>().pop()?.map(|progress| (progress.seconds as u64, progress.is_steady))
@@ -112,6 +114,7 @@ mod tests {
     #[test]
     fn a_stop_and_a_reset_are_no_progress() {
         assert_eq!(last(&[(1, 0), (1, 1), (1, 2), (1, 3)]), Some((15, true)));
+        assert_eq!(last(&[(1, -1), (1, 1), (1, 2), (1, 3)]), Some((10, true)), "the first commit came later");
         assert_eq!(last(&[(1, 0), (1, 1), (1, 2), (0, 3)]), None, "the member has left");
         assert_eq!(last(&[(1, 0), (1, 1), (1, 2), (1, 2), (1, 2)]), Some((10, false)), "the member has died");
         assert_eq!(last(&[(0, 0), (0, 0), (0, 50), (0, 50)]), Some((15, false)), "the offsets were reset");
