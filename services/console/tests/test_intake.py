@@ -59,19 +59,19 @@ def test_a_copy_does_not_put_the_old_value_of_a_key_after_its_new_one(page):
 
 def test_a_download_of_three_partitions_goes_into_a_topic_with_one(page):
     fill("broad", 3, [{"key": key, "value": "v", "partition": n % 3} for n, key in enumerate(KEYS)])
-    thalweg("topic create narrow -p 1")
+    thalweg("topic create one-lane -p 1")
     page.goto("/topics/broad/records")
     files = {"a.jsonl": download(page, "Download as JSON lines"), "a.csv": download(page, "Download as CSV")}
     for name, content in files.items():
-        upload(page, "narrow", name, content)
+        upload(page, "one-lane", name, content)
         says(page, "The keys choose")
         apply(page, "Wrote 20 records")
-    assert sorted(record["key"] for record in read("narrow")) == sorted(KEYS * 2)
+    assert sorted(record["key"] for record in read("one-lane")) == sorted(KEYS * 2)
 
     written = lines([{"key": "k", "value": "v", "partition": 2}])
-    upload(page, "narrow", "b.jsonl", written)
-    says(page, "Line 1: topic narrow has no partition 2", "keys choose")
-    upload(page, "narrow", "b.jsonl", written, partitions="by-key")
+    upload(page, "one-lane", "b.jsonl", written)
+    says(page, "Line 1: topic one-lane has no partition 2", "keys choose")
+    upload(page, "one-lane", "b.jsonl", written, partitions="by-key")
     apply(page, "Wrote 1 record")
 
 

@@ -157,8 +157,8 @@ def test_a_real_provider_logs_in_with_pkce_and_renews_the_session(visit, new_pag
         page.goto("/topics")
         log_in_there(page, "brief")
         with page.expect_request("**/login/callback*"):
-            says(page, "No topics yet")
-        says(page, "No topics yet")
+            says(page, "No topics that you may see")
+        says(page, "No topics that you may see")
         # While the token is fresh: at its expiry the list reloads, which would abort this navigation.
         page.goto("/create-topic")
 

@@ -143,8 +143,8 @@ def test_a_review_promises_nothing_that_the_broker_refuses_or_changes(page):
     thalweg("topic create stamped -c message.timestamp.type=LogAppendTime")
     for address, fields, words, is_refused in [
         ("topics/states/trim", {"before": "end"}, "cannot be trimmed", True),
-        ("access/set-quota", {"user": "ann", "request_percent": -5}, "Cannot change the quota", True),
-        ("access/create-user", {"name": "ann", "mechanism": "SCRAM-SHA-256"}, "cannot log in with it here", False),
+        ("access/set-quota", {"user": "newcomer", "request_percent": -5}, "Cannot change the quota", True),
+        ("access/create-user", {"name": "newcomer", "mechanism": "SCRAM-SHA-256"}, "cannot log in with it here", False),
         ("topics/states/copy", {"to": "stamped"}, "all get the time at which they are written", False),
     ]:
         page.goto(address)
