@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use thalweg_client::driver::Client;
 use thalweg_messages::link::set_aside;
 use thalweg_model::metadata::{ClusterImage, Topic};
-use thalweg_model::security::acl::{Operation, ResourceType, Rights};
+use thalweg_model::security::acl::{Acl, Operation, ResourceType, Rights, permission};
 use thalweg_service::{Caller, Denial};
 
 use crate::Console;
@@ -101,9 +101,12 @@ impl Visit {
         self.may(Operation::Describe, on)
     }
 
-    /// Whether a rule or a role covers every name. It tells nothing of the names that exist.
+    /// Whether a rule or a role covers every name, and no denial excepts one. It tells nothing of the names that exist.
     pub(crate) fn sees_all(&self, on: fn(&'static str) -> On<'static>) -> bool {
-        self.may_see(on("*"))
+        let (image, (resource, all)) = (self.image(), on("*").resource());
+        let may_see = |name: &str| self.rights.allow(Operation::Describe, resource, name);
+        let is_denial = |acl: &&Arc<Acl>| acl.permission == permission::DENY && acl.resource_type == resource as i8;
+        may_see(all) && image.security.acls.iter().filter(is_denial).all(|acl| may_see(&acl.resource_name))
     }
 
     pub(crate) fn sees_all_topics(&self) -> bool {

@@ -152,6 +152,18 @@ def test_a_user_without_rights_is_not_told_that_there_is_nothing(visit):
     inspect(page, "group-hidden")
 
 
+def test_a_denied_topic_makes_the_totals_lower_bounds(visit):
+    thalweg("topic create salaries holidays")
+    thalweg("user create intern", given="password")
+    thalweg("acl grant intern --cluster --topic '*' --operation describe")
+    page = visit("intern", "password")
+    count = page.locator("dt:text-is('Topics') + dd")
+    page.goto("/")
+    expect(count).not_to_contain_text("≥")
+    thalweg("acl deny intern --topic salaries --operation all")
+    expect(count).to_contain_text("≥")
+
+
 def test_a_comparison_that_is_taken_as_text_says_so(page):
     fill("totals", 1, [{"value": json.dumps({"total": total, "note": "n" * 200})} for total in (50, 150)])
     page.goto("/topics/totals/records?q=total > 100")

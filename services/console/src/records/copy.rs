@@ -117,7 +117,8 @@ pub(crate) async fn copy(visit: &Visit) -> Result<Reply> {
             let sweep = Sweep::within(Source::open(visit, name, &query).await?, ranges, Stored)?;
             let mut writer = Writer::new(visit, target_name);
             write_all(sweep, &trial, &mut writer).await.map_err(|problem| writer.interrupted(problem))?;
-            let done = Done::new(format!("Copied {} to `{target_name}`.", count(writer.written, "record")));
+            let rest = if writer.written < records { " The others were deleted meanwhile." } else { "" };
+            let done = Done::new(format!("Copied {} to `{target_name}`.{rest}", count(writer.written, "record")));
             Ok(done.then(topics::landing(visit, target_name)))
         };
 

@@ -126,7 +126,9 @@ pub(crate) async fn set(visit: &Visit) -> Result<Reply> {
         let apply = async move {
             Ok(quotas::alter(&mut visit.client(), &entity, &changes).await.map(|()| Done::new("The quota is set."))?)
         };
-        Ok(Plan::new(command, apply).effects(effects).effect("Its other limits stay as they are."))
+        Ok(Plan::new(command, apply)
+            .effects(effects)
+            .effect("A limit whose field is empty stays as it is. Deleting the quota removes all."))
     };
     Form::new("Set a quota", "Set quota", back())
         .field(Field::text("user", "User").hint("`*` is each user without a quota of their own."))
