@@ -105,8 +105,12 @@ impl Visit {
     pub(crate) fn sees_all(&self, on: fn(&'static str) -> On<'static>) -> bool {
         let (image, (resource, all)) = (self.image(), on("*").resource());
         let may_see = |name: &str| self.rights.allow(Operation::Describe, resource, name);
-        let is_denial = |acl: &&Arc<Acl>| acl.permission == permission::DENY && acl.resource_type == resource as i8;
-        may_see(all) && image.security.acls.iter().filter(is_denial).all(|acl| may_see(&acl.resource_name))
+
+        // Where names without rules are open to all, any rule can close one.
+        let is_open = self.console.broker.host().config().authorizer.as_ref().is_some_and(|it| it.allows_without_rules);
+        let may_hide = |acl: &&Arc<Acl>| is_open || acl.permission == permission::DENY;
+        let rules = image.security.acls.iter().filter(|acl| acl.resource_type == resource as i8);
+        may_see(all) && rules.filter(may_hide).all(|acl| may_see(&acl.resource_name))
     }
 
     pub(crate) fn sees_all_topics(&self) -> bool {

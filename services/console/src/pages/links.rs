@@ -89,9 +89,8 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let mut link = found.ok_or_else(|| Problem::missing(format!("No link is named `{}`.", visit.name())))?;
     let (badge, count) = (state(&link), link.mirrors.len());
     link.mirrors.retain(|mirror| visit.may_see(On::Topic(&mirror.name)));
-    if !visit.sees_all_topics() {
-        // They may name topics.
-        link.problems.clear();
+    if !visit.sees_all_topics() && !link.problems.is_empty() {
+        link.problems = vec!["Its description may name topics that you may not see.".to_owned()];
     }
     let problems = problems(&link);
     let is_sure = link.doubts().is_empty();

@@ -172,7 +172,7 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
     let masks = source.has_masks().then(|| Notice::new(Tone::Plain, "Some fields of this topic are masked."));
     let replacement = was_replaced.then(|| {
         Notice::new(Tone::Warn, "The topic was deleted and created again.")
-            .says("The list goes on with all records of the new topic. Its earlier rows are of the old one.")
+            .says("The list goes on with the new topic, from its start if it can keep up. Its earlier rows are of the old one.")
     });
     let comparison = query.search.as_ref().and_then(|search| taken_as_text(visit, search));
     list.notices.extend([replacement, comparison, masks].iter().flatten().map(Notice::html));

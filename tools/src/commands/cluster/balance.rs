@@ -1,5 +1,6 @@
 //! `thalweg cluster balance`
 
+use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
@@ -80,14 +81,16 @@ fn plan(cluster: &mut Cluster) -> Result<Vec<PlannedMove>, Failure> {
     }
 }
 
-/// The balancer tries each transfer of leadership once. Fails if one of the `planned` ones is still due.
+/// The balancer tries each transfer of leadership once. Fails if one of the `planned` ones is still due, or
+/// has become impossible.
 fn check_leaders(cluster: &mut Cluster, planned: &[PlannedMove]) -> Result<(), Failure> {
-    let is_left = |one: &PlannedMove| one.reason == MoveReason::Leader && planned.contains(one);
+    let transfers = planned.iter().filter(|one| one.reason == MoveReason::Leader);
+    let transfers: BTreeSet<_> = transfers.map(|one| (one.topic.clone(), one.partition)).collect();
     let mut left = Vec::new();
     // The controller hears of a new leader a moment later.
     for _ in 0..LEADER_LOOKS_MAX {
-        left =
-            plan(cluster)?.into_iter().filter(is_left).map(|one| format!("{}-{}", one.topic, one.partition)).collect();
+        let away = leaders_away(cluster)?;
+        left = transfers.intersection(&away).map(|(topic, partition)| format!("{topic}-{partition}")).collect();
         if left.is_empty() {
             return Ok(());
         }
@@ -95,6 +98,17 @@ fn check_leaders(cluster: &mut Cluster, planned: &[PlannedMove]) -> Result<(), F
     }
     Err(Failure::new(format!("the moves are done, but these leaders have not changed: {}", commas(&left)))
         .hint("a preferred leader must be up, in sync and on quick drives: see `thalweg cluster health`, and repeat"))
+}
+
+/// A plan lacks those whose preferred node cannot lead, and the metadata lacks the topics that the user may not see.
+fn leaders_away(cluster: &mut Cluster) -> Result<BTreeSet<(String, i32)>, Failure> {
+    let due = plan(cluster)?.into_iter().filter(|one| one.reason == MoveReason::Leader);
+    let mut away: BTreeSet<_> = due.map(|one| (one.topic, one.partition)).collect();
+    for topic in cluster.topics()? {
+        let partitions = topic.partitions.iter().filter(|it| it.leader != it.replicas.first().copied());
+        away.extend(partitions.map(|it| (topic.name.clone(), it.index)));
+    }
+    Ok(away)
 }
 
 fn report(cluster: &mut Cluster) -> Result<BalanceReport, Failure> {
