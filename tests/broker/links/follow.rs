@@ -27,7 +27,7 @@ fn a_mirror_has_the_sources_batches_and_refuses_producers() {
     let response = wire::Client::connect(&west.bootstrap).ask(9, &records::produce("orders", records::batch(b"no")));
     let reason = response.responses[0].partition_responses[0].error_message.clone().unwrap();
     assert!(reason.contains("read-only mirror of link `east`"), "{reason:?}");
-    west.refuses("topic trim orders:0 --before 7", "POLICY_VIOLATION");
+    west.refuses("topic trim orders:0 --before 7", "cannot be trimmed: it is a mirror");
     west.refuses("topic add-partitions orders --to 3", "mirror");
     west.refuses("link delete east", "still a mirror");
 

@@ -47,14 +47,14 @@ fn a_link_gives_up_an_owed_fence_only_with_consent() {
     let ((mut source, east), (_west, west), (_north, north)) = (one(), one(), one());
     east.run("topic create other");
     mirrored(&east, &west);
-    north.mirror(&east);
+    north.run(&format!("link create east --from {} --topics orders", east.bootstrap));
     north.await_cut();
     source.kill9();
 
     west.run("link failover east --topics other");
     north.run("link failover east");
     let follow = format!("link follow east --from {}", north.bootstrap);
-    west.refuses(&follow, "other: the old site is not fenced yet");
+    west.refuses(&follow, "`other`: the old site is not fenced yet");
     west.run(&format!("{follow} --accept live-source"));
 }
 
