@@ -89,7 +89,7 @@ fn check_leaders(cluster: &mut Cluster, planned: &[PlannedMove]) -> Result<(), F
     let mut left = Vec::new();
     // The controller hears of a new leader a moment later.
     for _ in 0..LEADER_LOOKS_MAX {
-        let away = leaders_away(cluster)?;
+        let away = leaders_away(cluster, planned)?;
         left = transfers.intersection(&away).map(|(topic, partition)| format!("{topic}-{partition}")).collect();
         if left.is_empty() {
             return Ok(());
@@ -101,11 +101,15 @@ fn check_leaders(cluster: &mut Cluster, planned: &[PlannedMove]) -> Result<(), F
 }
 
 /// A plan lacks those whose preferred node cannot lead, and the metadata lacks the topics that the user may not see.
-fn leaders_away(cluster: &mut Cluster) -> Result<BTreeSet<(String, i32)>, Failure> {
+fn leaders_away(cluster: &mut Cluster, planned: &[PlannedMove]) -> Result<BTreeSet<(String, i32)>, Failure> {
     let due = plan(cluster)?.into_iter().filter(|one| one.reason == MoveReason::Leader);
     let mut away: BTreeSet<_> = due.map(|one| (one.topic, one.partition)).collect();
+
+    // A topic's leader racks can prefer another replica than the first.
+    let targets: BTreeSet<_> = planned.iter().map(|one| (one.topic.as_str(), one.partition, Some(one.to))).collect();
     for topic in cluster.topics()? {
         let partitions = topic.partitions.iter().filter(|it| it.leader != it.replicas.first().copied());
+        let partitions = partitions.filter(|it| !targets.contains(&(topic.name.as_str(), it.index, it.leader)));
         away.extend(partitions.map(|it| (topic.name.clone(), it.index)));
     }
     Ok(away)

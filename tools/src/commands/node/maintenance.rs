@@ -49,7 +49,7 @@ struct Standing {
 struct Report {
     #[serde(flatten)]
     standing: Standing,
-    /// What goes offline if the node stops. Absent for an active node.
+    /// The outage that stopping the node would cause. Absent for an active node.
     #[serde(skip_serializing_if = "Option::is_none")]
     outage: Option<Outage>,
 }
