@@ -100,7 +100,8 @@ impl Load {
         match self {
             Self::Plain | Self::Retention | Self::Batches | Self::Compacted | Self::Keyed | Self::Scattered => 0,
             Self::Lz4 | Self::Zstd | Self::Clients | Self::Commits | Self::Shares => 2,
-            Self::ColdReader | Self::HighestRate => 0,
+            Self::ColdReader => 0,
+            Self::HighestRate => 1,
             Self::Idempotent | Self::Librdkafka => 2,
             Self::Transactions | Self::Replicated => 6,
         }
@@ -268,7 +269,7 @@ fn rate_within_p99(session: &mut Session<'_>) -> Result<Metrics> {
         let mut scenario = session.scenario(&format!("rate-{rate}"), TOPIC, plain(1024, Some(rate)));
         scenario.duration_s = scenario.duration_s.div_ceil(3);
         scenario.tail = Some(Consume::default());
-        let metrics = tail::metrics(&load::run(session, &scenario)?);
+        let metrics = tail::metrics(&session.load(&scenario)?);
         let is_quick = figure(&metrics, "tail_p99_us").is_some_and(|p99_us| p99_us < P99_MAX_US);
         Ok(is_quick && figure(&metrics, "refused").is_none())
     })?;

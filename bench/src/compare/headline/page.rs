@@ -59,7 +59,7 @@ const SHARES: &[Figure] = &[
 const OF_ALL: &[Figure] = &[
     ("generator_cpu_pct", "the generator, % of the CPUs"),
     ("others_pct", "kernel threads and other processes, % of the CPUs"),
-    ("stalled_pct", "the host stalled, % of the time"),
+    ("stalled_pct", "the CPUs stalled in the host or the kernel, % of the time"),
     ("refused", "refused records"),
 ];
 

@@ -22,6 +22,8 @@ const DOUBLING: f64 = 66.0;
 const DOUBLINGS: std::ops::RangeInclusive<i32> = -3..=4;
 const MODES: [(Kind, &str); 2] = [(Kind::Thalweg, "durable, the default"), (Kind::ThalwegCached, "write caching")];
 const PLOTTED: [Kind; 3] = [Kind::Thalweg, Kind::ThalwegCached, Kind::Kafka];
+/// Above this share of the time, stalls determine the p99.
+const STALLED_PCT_MAX: f64 = 1.0;
 /// The kernel's threads that serve a broker stay below this share of the CPUs.
 const OTHERS_PCT_MAX: f64 = 25.0;
 
@@ -43,8 +45,9 @@ fn compare(lines: &[Line], load: Load, metric: &str) -> Option<Comparison> {
     let of = |kind: Kind| median(&values(lines, &load.phase(), kind.name(), metric)).filter(|value| *value > 0.0);
     let kafka = of(Kind::Kafka)?;
     let factors = MODES.map(|(kind, _)| of(kind).map(|ours| if is_cost { kafka / ours } else { ours / kafka }));
-    let mark = if has_refusals(lines, load) { " *" } else { "" };
-    Some(Comparison { label: format!("{}: {name}{mark}", load.title()), factors })
+    let refusals = if has_refusals(lines, load) { " *" } else { "" };
+    let stalls = if has_stalls(lines, load) { " †" } else { "" };
+    Some(Comparison { label: format!("{}: {name}{refusals}{stalls}", load.title()), factors })
 }
 
 fn has_refusals(lines: &[Line], load: Load) -> bool {
@@ -53,6 +56,10 @@ fn has_refusals(lines: &[Line], load: Load) -> bool {
 
 fn is_disturbed(lines: &[Line], load: Load) -> bool {
     PLOTTED.iter().any(|kind| median(&values(lines, &load.phase(), kind.name(), "others_pct")) > Some(OTHERS_PCT_MAX))
+}
+
+fn has_stalls(lines: &[Line], load: Load) -> bool {
+    PLOTTED.iter().any(|kind| median(&values(lines, &load.phase(), kind.name(), "stalled_pct")) > Some(STALLED_PCT_MAX))
 }
 
 /// The reasons to doubt the plot.
@@ -72,6 +79,9 @@ fn caveats(lines: &[Line]) -> String {
     }
     if measured(lines).any(|load| has_refusals(lines, load)) {
         caveats.push("* a system refused records");
+    }
+    if measured(lines).any(|load| has_stalls(lines, load)) {
+        caveats.push("† the CPUs stalled");
     }
     caveats.join("; ")
 }
