@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use thalweg_client::{Brokers, To};
 use thalweg_messages::pattern::check_name;
 
-use self::rules::MisleadingRule;
+use self::rules::{MisleadingRule, Rules};
 use crate::Result;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -32,6 +32,19 @@ pub fn principal(text: &str) -> Result<String, &'static str> {
 pub fn check_principal(principal: &str) -> Result<(), MisleadingRule> {
     let is_pattern = principal != "User:*" && check_name(principal.strip_prefix("User:").unwrap_or(principal)).is_err();
     if is_pattern { Err(MisleadingRule::Principal(principal.to_owned())) } else { Ok(()) }
+}
+
+/// At least the rules of these principals, and the records of their roles.
+pub async fn rules_with_roles(brokers: &mut impl Brokers, principals: &[String]) -> Result<Rules> {
+    let markers: Vec<String> = principals.iter().map(|principal| format!("{}{principal}", roles::MEMBER)).collect();
+    let asked = principals.iter().chain(&markers).map(String::as_str).collect();
+    let mut found = rules::covering(brokers, To::Any, &asked).await?;
+
+    let memberships = found.iter().filter_map(roles::membership);
+    let of_roles: Vec<String> = memberships.map(|(role, _)| roles::principal(role)).collect();
+    let asked = of_roles.iter().map(String::as_str).collect();
+    found.extend(rules::covering(brokers, To::Any, &asked).await?);
+    Ok(found)
 }
 
 /// Waits until every running node shows a change. The change itself is done, so this gives up quietly on a node that

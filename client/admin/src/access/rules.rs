@@ -18,6 +18,8 @@ pub const CLUSTER_NAME: &str = "kafka-cluster";
 const ANY: i8 = 1;
 /// Brokers refuse requests with many more.
 const RULES_PER_REQUEST_MAX: usize = 1000;
+/// The most principals whose rules are read one by one.
+const PRINCIPALS_ASKED_MAX: usize = 4;
 
 /// An enumeration with the numbers of Kafka's protocol, and the names of the command line.
 macro_rules! numbered {
@@ -176,11 +178,27 @@ pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Rules> {
     describe(brokers, to, None).await
 }
 
-/// Those of `wanted` that the cluster lacks. For one principal, it reads only that one's rules.
+/// At least the rules of these principals. A request names one principal, so for many it reads all rules.
+pub async fn covering(brokers: &mut impl Brokers, to: To, principals: &BTreeSet<&str>) -> Result<Rules> {
+    if principals.len() > PRINCIPALS_ASKED_MAX {
+        return list(brokers, to).await;
+    }
+
+    let mut rules = Rules::new();
+    for principal in principals {
+        rules.extend(describe(brokers, to, Some(principal)).await?);
+    }
+    Ok(rules)
+}
+
+/// Those of `wanted` that the cluster lacks.
 pub async fn missing(brokers: &mut impl Brokers, to: To, wanted: &Rules) -> Result<Vec<Rule>> {
-    let first = wanted.first().map(|rule| rule.principal.as_str());
-    let sole = first.filter(|first| wanted.iter().all(|rule| rule.principal == *first));
-    Ok(wanted.difference(&describe(brokers, to, sole).await?).cloned().collect())
+    let existing = covering(brokers, to, &principals_of(wanted)).await?;
+    Ok(wanted.difference(&existing).cloned().collect())
+}
+
+fn principals_of<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> BTreeSet<&'a str> {
+    rules.into_iter().map(|rule| rule.principal.as_str()).collect()
 }
 
 async fn describe(brokers: &mut impl Brokers, to: To, principal: Option<&str>) -> Result<Rules> {
@@ -231,8 +249,10 @@ impl Change {
         for rules in self.deleted.chunks(RULES_PER_REQUEST_MAX) {
             delete(brokers, rules).await?;
         }
+
+        let principals = principals_of(self.created.iter().chain(&self.deleted));
         super::await_all(brokers, async |brokers, node| {
-            let has = list(brokers, node).await?;
+            let has = covering(brokers, node, &principals).await?;
             Ok(self.created.iter().all(|it| has.contains(it)) && !self.deleted.iter().any(|it| has.contains(it)))
         })
         .await;

@@ -99,13 +99,12 @@ fn revoke(global: &Global, Revoke { users, all, denials, rights }: &Revoke) -> R
         return Err(Failure::usage("name either resources or --all").hint("for example: --topic orders --produce"));
     }
     let mut cluster = Cluster::connect(global)?;
-    let existing = rules::list(&mut cluster)?;
+    // A rule that another tool has made can have a principal of any form.
+    let principals: Vec<String> = users.iter().flat_map(|user| [user.clone(), format!("User:{user}")]).collect();
+    let existing = rules::of_principals(&mut cluster, &principals)?;
     let is_selected = rights.selection();
     let deleted = existing.iter().filter(|rule| {
-        let names = [rule.principal.as_str(), rule.principal.strip_prefix("User:").unwrap_or(&rule.principal)];
-        users.iter().any(|user| names.contains(&user.as_str()))
-            && (rule.permission == Permission::Deny) == *denials
-            && is_selected(rule)
+        principals.contains(&rule.principal) && (rule.permission == Permission::Deny) == *denials && is_selected(rule)
     });
     let change = Change { deleted: deleted.cloned().collect(), ..Change::default() };
     if change.deleted.is_empty() {
@@ -122,11 +121,14 @@ fn revoke(global: &Global, Revoke { users, all, denials, rights }: &Revoke) -> R
 }
 
 fn list(global: &Global, List { users, resources }: &List) -> Result<(), Failure> {
-    let existing = rules::list(&mut Cluster::connect(global)?)?;
+    let mut cluster = Cluster::connect(global)?;
+    let principals: Vec<String> = users.iter().cloned().chain(["User:*".to_owned()]).collect();
+    let existing =
+        if users.is_empty() { rules::list(&mut cluster)? } else { rules::of_principals(&mut cluster, &principals)? };
     let (roles, resources) = (Roles::of(&existing), resources.list());
     let shown = existing.iter().filter(|rule| {
         !roles::is_record(rule)
-            && (users.is_empty() || users.contains(&rule.principal) || rule.principal == "User:*")
+            && (users.is_empty() || principals.contains(&rule.principal))
             && (resources.is_empty() || resources.iter().any(|resource| rule.resource.covers(resource)))
     });
     let listing = Listing { rules: shown.map(|rule| Listed { rule, roles: roles.sources(rule).collect() }).collect() };

@@ -15,6 +15,11 @@ pub(super) fn list(cluster: &mut Cluster) -> Result<Rules, Failure> {
     wait(rules::list(cluster.brokers(), To::Any))
 }
 
+/// At least the rules of these principals, and the records of their roles.
+pub(super) fn of_principals(cluster: &mut Cluster, principals: &[String]) -> Result<Rules, Failure> {
+    wait(thalweg_admin::access::rules_with_roles(cluster.brokers(), principals))
+}
+
 pub(super) fn missing(cluster: &mut Cluster, wanted: &Rules) -> Result<Vec<Rule>, Failure> {
     wait(rules::missing(cluster.brokers(), To::Any, wanted))
 }

@@ -144,7 +144,8 @@ fn set_password(global: &Global, cluster: &mut Cluster, given: &Credential, has:
 fn delete(global: &Global, cluster: &mut Cluster, name: &str, has: &[Mechanism]) -> Result<(), Failure> {
     wait_all(users::alter(cluster.brokers(), &[Change::removal(name, has)]))?;
     let principal = format!("User:{name}");
-    let left = rules::list(cluster).unwrap_or_default().iter().filter(|it| it.principal == principal).count();
+    let rules = rules::of_principals(cluster, std::slice::from_ref(&principal)).unwrap_or_default();
+    let left = rules.iter().filter(|rule| rule.principal == principal).count();
     if left > 0 {
         let rules = count(left as u64, "rule");
         progress::note(format!("note: a later user of this name would inherit {rules}: thalweg acl list {name}"));
