@@ -294,8 +294,13 @@ fn a_report_that_lacks_a_coordinator_or_a_partition_is_no_success() {
     run("group lag").ok();
 
     nodes.node(3).kill9();
+    let at_once = run("group lag --timeout 2");
+    assert!(at_once.failed().contains("groups may be missing"));
+    assert_eq!(at_once.text().matches("lag at least 0").count(), 2, "the other coordinators' groups are shown");
+
     await_health(&bootstrap, |report| report["nodes_down"] == json!([3]));
     await_that("the list is whole", || run("group list").stderr.contains("groups may be missing"));
+    assert!(run("group lag --json").text().contains("\"incomplete\""));
     assert!(run("txn list").failed().contains("transactions may be missing"));
     assert!(run("drive list").failed().contains("node 3 is down"));
 

@@ -38,14 +38,33 @@ impl Listed {
     }
 }
 
-/// Every group, by name. Each broker lists those that it coordinates.
-pub async fn all(brokers: &mut impl Brokers) -> Result<Vec<Listed>> {
-    let mut groups = Vec::new();
+/// The groups of the brokers that have answered.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// By name.
+    pub groups: Vec<Listed>,
+    /// The first broker's failure. A node that has just died still counts as running.
+    pub failure: Option<Error>,
+}
+
+/// Asks each broker for the groups that it coordinates.
+pub async fn list(brokers: &mut impl Brokers) -> Result<Listing> {
+    let mut listing = Listing::default();
     for node in brokers.running_nodes().await? {
-        groups.extend(of_node(brokers, node).await?);
+        match of_node(brokers, node).await {
+            Ok(groups) => listing.groups.extend(groups),
+            Err(error) => listing.failure = listing.failure.or(Some(error)),
+        }
     }
-    groups.sort_by(|a, b| a.group.cmp(&b.group));
-    Ok(groups)
+
+    listing.groups.sort_by(|a, b| a.group.cmp(&b.group));
+    Ok(listing)
+}
+
+/// Every group, by name. Fails unless all brokers answer.
+pub async fn all(brokers: &mut impl Brokers) -> Result<Vec<Listed>> {
+    let Listing { groups, failure } = list(brokers).await?;
+    failure.map_or(Ok(groups), Err)
 }
 
 /// The groups that one broker coordinates.

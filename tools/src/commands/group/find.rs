@@ -1,6 +1,6 @@
 //! Groups by name, with suggestions for a mistyped one.
 
-use thalweg_admin::groups::{self, Listed};
+use thalweg_admin::groups::{self, Listed, Listing};
 use thalweg_protocol::error::ErrorCode;
 
 use crate::cluster::{Cluster, wait};
@@ -11,23 +11,54 @@ pub(crate) fn all(cluster: &mut Cluster) -> Result<Vec<Listed>, Failure> {
     wait(groups::all(cluster.brokers()))
 }
 
-/// Fails if [`all`] would omit the groups of a coordinator that is offline.
-pub(crate) fn check_whole(cluster: &mut Cluster) -> Result<(), Failure> {
+/// The groups of the coordinators that answer.
+pub(crate) struct Known {
+    /// By name.
+    pub(crate) groups: Vec<Listed>,
+    /// The reason that a running node's groups are missing.
+    silence: Option<Failure>,
+}
+
+impl Known {
+    pub(crate) fn read(cluster: &mut Cluster) -> Result<Self, Failure> {
+        let Listing { groups, failure } = wait(groups::list(cluster.brokers()))?;
+        let silence = failure.map(|error| {
+            Failure::new(format!("groups may be missing: {error}"))
+                .with_code(ErrorCode::CoordinatorNotAvailable)
+                .hint("`thalweg cluster health` shows the nodes that are down")
+        });
+        Ok(Self { groups, silence })
+    }
+
+    /// Waits briefly for elections first. The second value is a failure if groups may be missing.
+    pub(crate) fn read_whole(cluster: &mut Cluster) -> Result<(Self, Result<(), Failure>), Failure> {
+        let coordinators = check_coordinators(cluster);
+        let known = Self::read(cluster)?;
+        let whole = coordinators.and(known.check_answers());
+        Ok((known, whole))
+    }
+
+    /// One that is not listed may exist at a coordinator that is offline.
+    pub(crate) fn named(&self, cluster: &mut Cluster, name: &str) -> Result<&Listed, Failure> {
+        let found = one(&self.groups, name);
+        if found.is_err() {
+            self.check_answers()?;
+            check_coordinators(cluster)?;
+        }
+        found
+    }
+
+    pub(crate) fn each_named(&self, cluster: &mut Cluster, names: &[String]) -> Result<Vec<&Listed>, Failure> {
+        names.iter().map(|name| self.named(cluster, name)).collect()
+    }
+
+    fn check_answers(&self) -> Result<(), Failure> {
+        self.silence.clone().map_or(Ok(()), Err)
+    }
+}
+
+fn check_coordinators(cluster: &mut Cluster) -> Result<(), Failure> {
     cluster.check_coordinators("__consumer_offsets", "groups")
-}
-
-/// A group of the list. One that is not listed may exist at a coordinator that is offline.
-pub(crate) fn among<'a>(cluster: &mut Cluster, groups: &'a [Listed], name: &str) -> Result<&'a Listed, Failure> {
-    one(groups, name).or_else(|unknown| check_whole(cluster).and(Err(unknown)))
-}
-
-/// Like [`among`], for each of these names.
-pub(crate) fn each_among<'a>(
-    cluster: &mut Cluster,
-    groups: &'a [Listed],
-    names: &[String],
-) -> Result<Vec<&'a Listed>, Failure> {
-    names.iter().map(|name| among(cluster, groups, name)).collect()
 }
 
 /// One of the groups, which are sorted by name, or an error that names those with a similar name.

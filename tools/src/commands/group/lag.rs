@@ -1,10 +1,10 @@
 //! `thalweg group lag`
 
 use clap::Args;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use thalweg_admin::groups::lag::{self, GroupLag, Stretch};
 
-use super::find;
+use super::find::Known;
 use crate::cli::Global;
 use crate::cluster::{Cluster, wait_each, warn_of_unknown_offset};
 use crate::escape::printable;
@@ -27,19 +27,27 @@ pub(crate) struct Arguments {
 #[derive(Serialize)]
 struct Lags {
     groups: Vec<GroupLag>,
+    /// The reason that groups may be missing.
+    #[serde(rename = "incomplete", skip_serializing_if = "Option::is_none", serialize_with = "as_text")]
+    omission: Option<Failure>,
+}
+
+#[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn as_text<S: Serializer>(omission: &Option<Failure>, serializer: S) -> Result<S::Ok, S::Error> {
+    omission.as_ref().map(Failure::to_string).serialize(serializer)
 }
 
 pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let text = |lags: &Lags| lags.groups.iter().map(text_of).collect::<Vec<_>>().join("\n");
     if arguments.repeat.watch {
-        return arguments.repeat.run(global.output(), move || lags(&mut cluster, &arguments), text);
+        return arguments.repeat.run(global.output(), move || lags(&mut cluster, &arguments), watched_text);
     }
 
-    let whole = if arguments.groups.is_empty() { find::check_whole(&mut cluster) } else { Ok(()) };
     let report = lags(&mut cluster, &arguments)?;
     global.output().emit(&report, text)?;
-    whole?;
+    if let Some(omission) = report.omission {
+        return Err(omission);
+    }
 
     // A script that waits for a lag of 0 must not go on.
     match report.groups.iter().find(|group| has_unknown_part(group)) {
@@ -54,22 +62,39 @@ fn has_unknown_part(group: &GroupLag) -> bool {
 }
 
 fn lags(cluster: &mut Cluster, arguments: &Arguments) -> Result<Lags, Failure> {
-    let all = find::all(cluster)?;
+    let (known, whole) =
+        if arguments.groups.is_empty() { Known::read_whole(cluster)? } else { (Known::read(cluster)?, Ok(())) };
     let wanted = if arguments.groups.is_empty() {
-        all.iter().collect()
+        known.groups.iter().collect()
     } else {
-        find::each_among(cluster, &all, &arguments.groups)?
+        known.each_named(cluster, &arguments.groups)?
     };
 
-    let mut groups = Vec::new();
+    let mut report = Lags { groups: Vec::new(), omission: whole.err() };
     for lag in wait_each(lag::of_listed(cluster.brokers(), &wanted, &arguments.topics)) {
-        let lag = lag?;
-        for (topic, error) in lag.partitions.iter().filter_map(|it| Some((&it.topic, it.error.as_ref()?))) {
-            warn_of_unknown_offset(topic, error);
+        match lag {
+            Ok(lag) => report.groups.push(lag),
+            Err(failure) if wanted.len() == 1 => return Err(failure),
+            Err(failure) => report.omission = report.omission.or(Some(failure)),
         }
-        groups.push(lag);
     }
-    Ok(Lags { groups })
+
+    for row in report.groups.iter().flat_map(|group| &group.partitions) {
+        if let Some(error) = &row.error {
+            warn_of_unknown_offset(&row.topic, error);
+        }
+    }
+    Ok(report)
+}
+
+fn text(lags: &Lags) -> String {
+    lags.groups.iter().map(text_of).collect::<Vec<_>>().join("\n")
+}
+
+/// A watch has no exit status that could tell of missing groups.
+fn watched_text(lags: &Lags) -> String {
+    let warning = lags.omission.as_ref().map(|omission| format!("warning: {}\n", printable(&omission.to_string())));
+    warning.unwrap_or_default() + &text(lags)
 }
 
 fn text_of(group: &GroupLag) -> String {

@@ -40,8 +40,8 @@ struct Row {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let (mut cluster, wanted) = (Cluster::connect(global)?, arguments.filter.as_deref().unwrap_or_default());
-    let whole = find::check_whole(&mut cluster);
-    let mut groups = find::all(&mut cluster)?;
+    let (known, whole) = find::Known::read_whole(&mut cluster)?;
+    let mut groups = known.groups;
     groups.retain(|group| group.group.contains(wanted));
     let states = block_on(groups::states(cluster.brokers(), &groups.iter().collect::<Vec<_>>()));
     let groups = groups
