@@ -82,7 +82,8 @@ impl Partition {
         let commit = self.log.borrow().last_committed();
         if let Some(index) = self.cached.advance(commit).filter(|_| self.serves()) {
             self.log.borrow_mut().expose(index);
-            if self.voters >= self.config.min_insync_replicas {
+            // An earlier batch that is not cached must first be durable on that many replicas.
+            if self.voters >= self.config.min_insync_replicas && self.replication.replicated >= commit {
                 self.replication.replicated = self.replication.replicated.max(index);
             }
         }
