@@ -84,7 +84,10 @@ async fn await_previous_end(core: &Core, shard: GroupId, id: &str) {
             hosted.appended.wait(hosted.appended.count()).await;
         }
     };
-    within(core.config().add_partitions_retry_backoff_max, ended).await;
+    if within(core.config().add_partitions_retry_backoff_max, ended).await.is_none() {
+        // The signal keeps this task's waker until it is raised, and a stuck shard appends nothing.
+        hosted.appended.raise();
+    }
     core.pass_forks(&mut hosted.shard.borrow_mut(), shard);
 }
 
