@@ -250,6 +250,9 @@ pub struct Survey {
     /// The partitions in `led` that refuse producers, and have committed all that they took before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fenced: Vec<u64>,
+    /// The partitions in `led` that have acknowledged records after their ends, with acks=1 or write caching.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncommitted: Vec<u64>,
     /// The producers whose open transactions have offsets of the step's topics, if the cluster has links.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub staging: Vec<i64>,
@@ -280,6 +283,7 @@ impl Survey {
         self.checksums.extend(other.checksums);
         self.mirrored.extend(other.mirrored);
         self.fenced.extend(other.fenced);
+        self.uncommitted.extend(other.uncommitted);
         self.commits.add(other.commits);
         self.staging.extend(other.staging);
         self.moved.extend(other.moved);

@@ -178,10 +178,10 @@ impl TransactionShard {
 
     fn answer_decision(&mut self, by: DecidedBy, result: Result<super::Producer, ErrorCode>) {
         match by {
-            DecidedBy::Client { token, bumped } => {
-                let told = result.map(|after| if bumped { after } else { super::Producer::NONE });
-                self.reply(token, told);
-            }
+            DecidedBy::Client { token, bumped } => match result {
+                Ok(after) => self.confirm_decision(token, if bumped { after } else { super::Producer::NONE }),
+                Err(code) => self.reply(token, Err(code)),
+            },
             DecidedBy::NewProducer(token) => {
                 // The old transaction is still aborting. The new producer gets its epoch on a retry.
                 let code = result.err().unwrap_or(ErrorCode::ConcurrentTransactions);

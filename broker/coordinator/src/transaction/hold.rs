@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use thalweg_protocol::{ProducerId, StrBytes};
 
-use super::effect::{Effect, TopicPartition};
+use super::effect::{Effect, Producer, TopicPartition, replies};
 use super::shard::TransactionShard;
 use super::state::State;
-use crate::{MonotonicMs, Now};
+use crate::{MonotonicMs, Now, ReplyTo};
 
 #[derive(Debug)]
 pub(super) struct Hold {
@@ -15,6 +15,8 @@ pub(super) struct Hold {
     pub(super) until: MonotonicMs,
     /// The transactions that were decided meanwhile.
     pub(super) waiting: BTreeSet<StrBytes>,
+    /// Their answers. A client that knew of its commit could store an offset, which the cut would have without the results.
+    answers: Vec<(ReplyTo<replies::Ended>, Producer)>,
 }
 
 impl TransactionShard {
@@ -24,7 +26,7 @@ impl TransactionShard {
     pub fn hold(&mut self, id: u64, until: MonotonicMs) -> bool {
         let may_hold = self.check_serving().is_ok() && self.hold.is_none();
         if may_hold {
-            self.hold = Some(Hold { id, until, waiting: BTreeSet::new() });
+            self.hold = Some(Hold { id, until, waiting: BTreeSet::new(), answers: Vec::new() });
         }
         may_hold
     }
@@ -55,7 +57,21 @@ impl TransactionShard {
         (is_held, self.finish())
     }
 
+    /// Answers an EndTxn whose decision is durable, at once or at the end of the hold.
+    pub(super) fn confirm_decision(&mut self, token: ReplyTo<replies::Ended>, told: Producer) {
+        match &mut self.hold {
+            Some(hold) => hold.answers.push((token, told)),
+            None => self.reply(token, Ok(told)),
+        }
+    }
+
     pub(super) fn end_hold(&mut self) {
-        self.hold.take().into_iter().flat_map(|hold| hold.waiting).for_each(|id| self.begin_marking(&id));
+        let Some(hold) = self.hold.take() else { return };
+        for (token, told) in hold.answers {
+            self.reply(token, Ok(told));
+        }
+        for id in hold.waiting {
+            self.begin_marking(&id);
+        }
     }
 }

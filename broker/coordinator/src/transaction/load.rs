@@ -58,6 +58,7 @@ impl TransactionShard {
         self.phase = Phase::Unloaded;
         self.fail_appends(ErrorCode::NotCoordinator);
         self.transactions.clear();
+        self.end_hold();
         self.ongoing.clear();
         self.retries.clear();
         (self.abort_at, self.expiry_at) = (None, None);

@@ -153,6 +153,9 @@ impl Partition {
         self.turned_away.forget(valid.header.producer_id);
         core.note_produced(self.group, bytes, valid.header.records_count.unsigned_abs().into());
         let appended = Appended { base_offset, log_append_time, log_start_offset: self.log_start_offset() };
+        if acks == ACKS_LEADER {
+            self.leader_acks_end = self.log.borrow().next_offset();
+        }
         if is_cached && acks != ACKS_ALL {
             let (sender, receiver) = oneshot::channel();
             let _ = sender.send(Ok(()));

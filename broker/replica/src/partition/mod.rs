@@ -99,6 +99,8 @@ pub struct Partition {
     acks: VecDeque<Ack>,
     /// Writes that wait only for local durability (acks=1), in append order.
     written_acks: VecDeque<WrittenAck>,
+    /// The end of this leader's batches with acks=1, which can be acknowledged before their commit.
+    leader_acks_end: KafkaOffset,
     /// Fetches to notify when the high watermark, the last stable offset, the log start or the role changes. An idle
     /// session learns of a change in no other way.
     pub watchers: Watchers,
@@ -176,6 +178,7 @@ impl Partition {
             cached: caching::Cached::default(),
             acks: VecDeque::new(),
             written_acks: VecDeque::new(),
+            leader_acks_end: KafkaOffset::ZERO,
             watchers: Watchers::default(),
             traffic: (0, 0),
             work: 0,
@@ -363,6 +366,12 @@ impl Partition {
         self.log.borrow().high_watermark()
     }
 
+    /// No record from this offset on has been acknowledged by this leader.
+    pub fn acknowledged_end(&self) -> KafkaOffset {
+        let log = self.log.borrow();
+        self.leader_acks_end.min(log.next_offset()).max(log.high_watermark())
+    }
+
     /// The offset after the committed records. The high watermark is higher only with write caching.
     #[inline]
     pub fn committed_offset(&self) -> KafkaOffset {
@@ -407,6 +416,7 @@ impl Partition {
     }
 
     fn fail_acks(&mut self, code: ErrorCode) {
+        self.leader_acks_end = KafkaOffset::ZERO;
         let waiting = self.acks.drain(..).map(|ack| ack.sender);
         for sender in waiting.chain(self.written_acks.drain(..).filter_map(|ack| ack.sender)) {
             let _ = sender.send(Err(code));

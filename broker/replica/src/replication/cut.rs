@@ -32,8 +32,8 @@ const HOLD_TIME_MAX: Duration = Duration::from_secs(2);
 /// The markers in progress get this long to finish.
 const SETTLE_TIME_MAX: Duration = Duration::from_millis(500);
 const SETTLE_INTERVAL: Duration = Duration::from_millis(1);
-/// Cached records get this long to be committed. A partition that takes longer is cut before them.
-const CACHED_COMMIT_TIME_MAX: Duration = Duration::from_millis(300);
+/// Acknowledged records get this long to be committed. A partition that takes longer is cut before them.
+const COMMIT_TIME_MAX: Duration = Duration::from_millis(300);
 
 /// Gives the loaded shard of a partition that this core serves.
 pub trait CutHost: ReplicaHost + ShardHost<TransactionShard> + ShardHost<GroupShard> {
@@ -72,11 +72,14 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
                     survey.groups.extend(offsets);
                 }
             }
+
             let replicas: Vec<GroupId> = topics.iter().flat_map(|topic| here(topic)).collect();
-            let partitions = replicas.iter().filter_map(|group| host.replicas().get(*group));
-            let ends: Vec<ServedEnd> = partitions.map(ServedEnd::of).collect();
-            await_commits(host, &ends, CACHED_COMMIT_TIME_MAX).await;
-            replicas.into_iter().for_each(|group| report(host, group, true, &mut survey));
+            if groups.is_some() {
+                // A later round reads the ends that count.
+                replicas.into_iter().for_each(|group| report(host, group, true, &mut survey));
+            } else {
+                report_ends(host, replicas, &mut survey).await;
+            }
         }
         CutStep::Release { id } => {
             for group in here(STATE_TOPIC) {
@@ -129,6 +132,30 @@ pub fn share_coordinator_of<'a>(
     let key = share::StateKey { group: StrBytes::from_string(group.to_owned()), topic, partition };
     let partitions = &image.topic(SHARE_STATE_TOPIC)?.partitions;
     partitions.get(partition_for(&key.coordinator_key(), partitions.len() as u32).0 as usize)
+}
+
+/// A group's offset may rest on any acknowledged record, so an end waits for their commits. The other ends are read
+/// at once, as on the other cores.
+async fn report_ends(host: &impl ReplicaHost, groups: Vec<GroupId>, survey: &mut Survey) {
+    let mut waiting = Vec::new();
+    let mut ends = Vec::new();
+    for group in groups {
+        let Some(end) = host.replicas().get(group).map(ServedEnd::acknowledged) else { continue };
+        if end.is_committed() {
+            report(host, group, true, survey);
+        } else {
+            waiting.push(group);
+            ends.push(end);
+        }
+    }
+
+    await_commits(host, &ends, COMMIT_TIME_MAX).await;
+    for (group, end) in waiting.into_iter().zip(ends) {
+        report(host, group, true, survey);
+        if !end.is_committed() && host.replicas().serves(group) {
+            survey.uncommitted.push(group.0);
+        }
+    }
 }
 
 async fn hold(host: &impl CutHost, image: &ClusterImage, id: u64, query: Option<&CommitQuery>, survey: &mut Survey) {

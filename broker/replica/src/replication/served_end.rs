@@ -10,7 +10,7 @@ use thalweg_raft_types::Term;
 use super::ReplicaHost;
 use crate::partition::PartitionRef;
 
-/// A leader's high watermark at one moment.
+/// A leader's end at one moment.
 pub struct ServedEnd {
     partition: PartitionRef,
     term: Option<Term>,
@@ -18,10 +18,17 @@ pub struct ServedEnd {
 }
 
 impl ServedEnd {
+    /// The high watermark.
     pub fn of(partition: PartitionRef) -> Self {
         let term = partition.borrow().term();
         let offset = partition.borrow().high_watermark();
         Self { partition, term, offset }
+    }
+
+    /// Includes the records that only producers know of.
+    pub fn acknowledged(partition: PartitionRef) -> Self {
+        let offset = partition.borrow().acknowledged_end();
+        Self { offset, ..Self::of(partition) }
     }
 
     /// False after a change of the leader, because other records may have taken the offsets.

@@ -17,7 +17,7 @@ const STALE_SHARE_GROUPS: &str = "some share groups were unavailable at the cut;
 /// Marks a partition that the cut does not have as of its moment.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Stale {
-    /// `None` if the cut lacks the partition, and for a mirror whose moment is unknown. A lagging mirror has a date,
+    /// `None` if the cut lacks the partition, or its moment is unknown. A lagging mirror has a date,
     /// and so does a copy that release 0.4.0 took from an earlier cut.
     pub(crate) as_of_ms: Option<i64>,
     pub(crate) reason: String,
@@ -50,8 +50,21 @@ pub(crate) struct EarlierTies {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Part {
     Cluster,
+    /// The groups of one partition of `__consumer_offsets`.
+    Offsets {
+        index: usize,
+    },
     Topic(Uuid),
-    Partition { topic: Uuid, index: usize },
+    /// As of the cut's moment.
+    Partition {
+        topic: Uuid,
+        index: usize,
+    },
+    /// As of any moment. A lagging mirror has them.
+    Records {
+        topic: Uuid,
+        index: usize,
+    },
 }
 
 struct StalePartition<'a> {
@@ -104,10 +117,12 @@ impl Point {
         if !self.is_whole() {
             parts.insert(Part::Cluster);
         }
+        parts.extend(self.stale_offsets.keys().map(|index| Part::Offsets { index: *index }));
         for saved in &self.topics {
             let topic = saved.id.unwrap_or_default();
-            for StalePartition { index, .. } in saved.stale_partitions() {
+            for StalePartition { index, is_empty, .. } in saved.stale_partitions() {
                 parts.extend([Part::Topic(topic), Part::Partition { topic, index }]);
+                parts.extend(is_empty.then_some(Part::Records { topic, index }));
             }
         }
         parts

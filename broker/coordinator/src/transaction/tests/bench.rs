@@ -107,6 +107,11 @@ impl Bench {
             }
             "list" => out += &self.list(command),
             "exhaust" => self.exhaust(command),
+            "begin-cut" => assert!(self.shard.hold(1, self.now.monotonic.plus(2000))),
+            "end-cut" => {
+                let (_, effects) = self.shard.release(1, self.now);
+                self.act(effects, &mut out);
+            }
             _ => {
                 let effects = self.request(command);
                 self.act(effects, &mut out);

@@ -10,6 +10,7 @@ use thalweg_service::cut::{LocalPositions, Rounds, ask, partitions};
 
 use super::draft::{Coverage, Draft, Trouble, Wanted};
 use crate::Result;
+use crate::point::Stale;
 
 pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
     let image = cluster.image();
@@ -51,7 +52,10 @@ fn topics_with(draft: &Draft, internal: Option<&str>) -> Vec<String> {
 }
 
 fn judge_partitions(rounds: &Rounds, draft: &mut Draft) {
+    const UNCOMMITTED: &str = "records with acks=1 or write caching were acknowledged, and not yet committed";
     let image = draft.image.clone();
+    let uncommitted: BTreeSet<u64> = rounds.ends.rest.uncommitted.iter().copied().collect();
+
     for (topic, coverage) in draft.topics.clone() {
         for info in partitions(&image, &topic) {
             let Some((led, bounds)) = rounds.partition(info) else {
@@ -60,7 +64,9 @@ fn judge_partitions(rounds: &Rounds, draft: &mut Draft) {
             };
 
             let open = led.open.clone();
-            let wanted = Wanted { node: led.node, term: Term(led.term), coverage, bounds, open, stale: None };
+            let stale =
+                uncommitted.contains(&info.group.0).then(|| Stale { as_of_ms: None, reason: UNCOMMITTED.to_owned() });
+            let wanted = Wanted { node: led.node, term: Term(led.term), coverage, bounds, open, stale };
             draft.wanted.insert(info.group, wanted);
         }
     }

@@ -90,7 +90,8 @@ fn a_cut_names_the_partition_that_it_lacks_and_the_topics_that_this_may_split() 
     assert!(lacks[0].starts_with("a-0 is stale and empty: ") && lacks[1].starts_with("a, b: "), "{lacks:?}");
 
     let topic = Uuid::from_u128(1);
-    let parts = [Part::Cluster, Part::Topic(topic), Part::Partition { topic, index: 0 }];
+    let parts =
+        [Part::Cluster, Part::Topic(topic), Part::Partition { topic, index: 0 }, Part::Records { topic, index: 0 }];
     assert_eq!(point.lacking_parts(), parts.into());
 }
 
