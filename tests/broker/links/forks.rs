@@ -14,7 +14,7 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::records::BatchHeader;
 use thalweg_testkit::{Cluster, Options};
 
-use super::site::transact;
+use super::site::{send, transact};
 use super::switches::mirrored;
 use super::{PATIENCE, Site, becomes, eventually, numbers, one, options, three};
 use crate::wire::Client;
@@ -117,6 +117,21 @@ fn a_rehearsals_epoch_ends_at_its_fork() {
     west.run("link failover east");
     assert_eq!([end_of(&west, rehearsal), end_of(&west, source), end_of(&west, source + 1)], [5, 10, 10]);
     assert_eq!([stored(&west, 8, rehearsal), stored(&west, 8, source)], [5, 8]);
+}
+
+#[test]
+fn the_epoch_of_an_undone_promotion_ends_at_its_fork() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link promote east --quiet 0s");
+    west.write("orders", &numbers(100..103));
+    let promoted = last_epoch(&west);
+
+    west.run("link follow east --force");
+    eventually(|| send(&east.producer(&[]), "orders", 0, "5").map_err(|error| error.to_string()));
+    east.write("orders", &numbers(6..10));
+    west.await_equal(&east, "orders", 0);
+    assert_eq!([end_of(&west, promoted), stored(&west, 8, promoted)], [5, 5]);
 }
 
 #[test]

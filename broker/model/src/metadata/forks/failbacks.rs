@@ -45,6 +45,15 @@ impl Removal {
         Self { epochs: partition.given_up_epochs, stable: (!is_copied_again).then_some(partition.end.stable) }
     }
 
+    /// Whether an epoch that the log lacks is of the removed records, or of an election without writes after them.
+    /// `kept` is the log's nearest lower epoch.
+    pub(super) fn has_ended(self, epoch: LeaderEpoch, kept: LeaderEpoch) -> bool {
+        let Some((first, last)) = self.epochs else { return false };
+        let is_of_removed = epoch.0 <= last;
+        let is_soon_after = kept.0 < last && u64::from(epoch.0.abs_diff(last)) < ELECTIONS_MAX;
+        first <= epoch.0 && (is_of_removed || is_soon_after)
+    }
+
     /// For a fork that takes the place of an earlier one.
     pub(super) fn merged(earlier: &Fork, later: &Fork) -> Option<Self> {
         let removals = [earlier.removal, later.removal].into_iter().flatten();

@@ -226,12 +226,22 @@ impl Forks {
             return self.above(epoch).map(|fork| fork.offset).min();
         }
 
+        // Links ask for the epoch before one of the log's, to learn where that one begins.
+        let asks_for_start = epoch.0 + 1 == around.end.0;
+
+        // A promotion begins a history without a fork. The failback that has undone it knows its epochs.
+        let has_removed = |fork: &Fork| fork.removal.is_some_and(|removal| removal.has_ended(epoch, around.start));
+        let since_removal = self.above(epoch).skip_while(|fork| !has_removed(fork));
+        if let Some(offset) = since_removal.map(|fork| fork.offset).min()
+            && !asks_for_start
+        {
+            return Some(offset);
+        }
+
         // A restore or a failover knows only the history that it continues. Another one may have left that anywhere.
         let next = self.own().filter(|fork| fork.epoch > epoch).last()?;
         let has_siblings = matches!(next.cause, ForkCause::Restore | ForkCause::Failover);
         let is_continued = [around.start, first.known_epoch, next.known_epoch].into_iter().any(is_near);
-        // Links ask for the epoch before one of the log's, to learn where that one begins.
-        let asks_for_start = epoch.0 + 1 == around.end.0;
         if has_siblings && !is_continued && !asks_for_start {
             return Some(KafkaOffset::ZERO);
         }

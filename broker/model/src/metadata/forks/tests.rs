@@ -116,8 +116,14 @@ fn a_missing_epoch_is_valid_up_to_where_its_history_left() {
     let revived = forks(&[(Recovery, 5, 0, 10_000), (Recovery, 5, 3, 20_000)]);
     let mut stopped_standby = idle_standby.clone();
     stopped_standby.0.first_mut().unwrap().source_left_at = Some(KafkaOffset(10));
+    let mut unpromoted = forks(&[(Failback, 10, 1001, 500_000)]);
+    unpromoted.0.first_mut().unwrap().removal = Some(Removal { epochs: Some((1000, 1000)), stable: Some(10) });
 
     for (forks, epoch, around, offset, situation) in [
+        (&unpromoted, 1000, 0..500_000, Some(10), "a promotion that was undone"),
+        (&unpromoted, 1001, 0..500_000, Some(10), "an election in it"),
+        (&unpromoted, 1, 0..500_000, None, "the source's election without writes after it"),
+        (&unpromoted, 10_000, 0..500_000, None, "the same after the source's recovery"),
         (&healthy, 1, 0..2, None, "an election without writes"),
         (&followed, 500_000, 0..510_001, Some(10), "a rehearsal"),
         (&followed, 500_001, 0..510_001, Some(10), "an election in it"),
