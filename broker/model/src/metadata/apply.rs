@@ -110,8 +110,8 @@ impl ClusterImage {
                 let is_mirror = self.topic_by_id(id).is_some_and(|topic| topic.copies_its_source());
                 let forks = self.level >= ClusterLevel::SAFEGUARDS && !is_mirror;
                 let lost_terms = self.lost_terms();
-                self.change_partition(id, partition, |info| {
-                    if info.assigned == assigned && is_same_directory {
+                self.reduce_partition(id, partition, assigned, |info| {
+                    if is_same_directory {
                         let known = lost_terms.skip(Term(term).max(info.known_term()));
                         info.recover(node_id, directory_id, known, version);
                         info.recovery.awaits_store = from_store;
@@ -129,11 +129,7 @@ impl ClusterImage {
             }
             Command::KeepReplica { id, partition, node_id, assigned } => {
                 let version = self.version;
-                self.change_partition(id, partition, |info| {
-                    if info.assigned == assigned {
-                        info.keep_only(node_id, version);
-                    }
-                })
+                self.reduce_partition(id, partition, assigned, |info| info.keep_only(node_id, version))
             }
             Command::GoOnAlone { generation, voted, agreed_group } => {
                 Ok(self.go_on_alone(generation, &voted, agreed_group))
@@ -364,6 +360,33 @@ impl ClusterImage {
             let at = usize::try_from(partition).ok();
             if let Some(info) = at.and_then(|at| topic.partitions.get_mut(at)) {
                 change(info);
+            }
+        })
+    }
+
+    /// Lets a recovery discard replicas, unless they have changed since version `assigned`.
+    fn reduce_partition(
+        &mut self,
+        id: Uuid,
+        partition: i32,
+        assigned: u64,
+        reduce: impl FnOnce(&mut PartitionInfo),
+    ) -> Result<Outcome, Rejection> {
+        let has_safeguards = self.level >= ClusterLevel::SAFEGUARDS;
+        self.change_partition(id, partition, |info| {
+            if info.assigned != assigned {
+                return;
+            }
+
+            let holders = info.holders();
+            let target = info.target();
+            reduce(info);
+            if has_safeguards && info.assigned != assigned {
+                // A move that adds replicas has begun with fewer than the partition is meant to have.
+                if target.len() > info.kept_of.len() {
+                    info.kept_of = target;
+                }
+                info.note_displaced(holders);
             }
         })
     }

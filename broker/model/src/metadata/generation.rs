@@ -180,7 +180,8 @@ impl ClusterImage {
     /// the only remaining copy of its records.
     pub fn may_be_lost_history(&self, group: GroupId, node: i32) -> bool {
         let is_moved = |info: &PartitionInfo| {
-            !info.replicas.contains(&node) && self.branches.last().is_some_and(|branch| info.assigned <= branch.version)
+            let is_from_before = self.branches.last().is_some_and(|branch| info.assigned <= branch.version);
+            !info.replicas.contains(&node) && (is_from_before || info.is_unconfirmed)
         };
         self.may_be_lost_group(group) || self.partition_of_group(group).is_some_and(is_moved)
     }

@@ -24,10 +24,16 @@ pub struct PartitionInfo {
     pub settled: Vec<i32>,
     /// The replicas before a recovery discarded all but one. Empty once the partition has as many replicas again.
     pub kept_of: Vec<i32>,
+    /// The further nodes that may have a log from before the recovery, until the partition is complete. Empty below
+    /// cluster level 7.
+    pub displaced: Vec<i32>,
     /// The replicas that the group began with.
     pub founders: Vec<i32>,
     /// The image's version in which the target was set.
     pub assigned: u64,
+    /// No move has finished since the last recovery of the metadata, although `assigned` is later. False below cluster
+    /// level 7.
+    pub is_unconfirmed: bool,
     /// An operator chose the target. The balancer leaves it alone, unless one of its nodes leaves.
     pub is_pinned: bool,
     pub recovery: Recovery,
@@ -134,7 +140,7 @@ impl PartitionInfo {
     /// The nodes that may hold a replica. After a recovery, those of the earlier incarnation keep theirs until they are
     /// assigned again, in case the kept replica fails too.
     pub fn holders(&self) -> Vec<i32> {
-        let former = self.kept_of.iter().filter(|node| !self.replicas.contains(node));
+        let former = self.kept_of.iter().chain(&self.displaced).filter(|node| !self.replicas.contains(node));
         self.replicas.iter().chain(former).copied().collect()
     }
 
@@ -175,10 +181,17 @@ impl PartitionInfo {
         (self.adding, self.removing, self.settled) = (Vec::new(), Vec::new(), Vec::new());
     }
 
+    /// Keeps all of the `earlier` holders among those after a recovery.
+    pub(super) fn note_displaced(&mut self, mut earlier: Vec<i32>) {
+        earlier.retain(|node| !self.kept_of.contains(node));
+        self.displaced = earlier;
+    }
+
     /// Ends a recovery once all replicas are rebuilt.
     fn end_recovery_if_restored(&mut self) {
         if !self.is_reassigning() && !self.lacks_replicas() {
             self.kept_of.clear();
+            self.displaced.clear();
         }
     }
 
@@ -212,6 +225,7 @@ impl PartitionInfo {
             let target = self.target();
             self.seats = target.iter().filter_map(|node| self.seat(*node).copied()).collect();
             (self.replicas, self.adding, self.removing, self.settled) = (target, Vec::new(), Vec::new(), Vec::new());
+            self.is_unconfirmed = false;
             self.end_recovery_if_restored();
         }
     }
@@ -228,8 +242,10 @@ impl PartialEq for PartitionInfo {
             removing,
             settled,
             kept_of,
+            displaced,
             founders,
             assigned,
+            is_unconfirmed,
             is_pinned,
             recovery,
             forks,
@@ -242,8 +258,10 @@ impl PartialEq for PartitionInfo {
             && *removing == other.removing
             && *settled == other.settled
             && *kept_of == other.kept_of
+            && *displaced == other.displaced
             && *founders == other.founders
             && *assigned == other.assigned
+            && *is_unconfirmed == other.is_unconfirmed
             && *is_pinned == other.is_pinned
             && *recovery == other.recovery
             && *forks == other.forks
@@ -267,6 +285,8 @@ mod tests {
             removing: Vec::new(),
             settled: Vec::new(),
             kept_of: Vec::new(),
+            displaced: Vec::new(),
+            is_unconfirmed: false,
             founders: replicas.to_vec(),
             assigned: 1,
             is_pinned: false,

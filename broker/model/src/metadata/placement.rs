@@ -51,9 +51,11 @@ impl ClusterImage {
             removing: Vec::new(),
             settled: Vec::new(),
             kept_of: Vec::new(),
+            displaced: Vec::new(),
             founders: replicas.clone(),
             replicas,
             assigned: self.version,
+            is_unconfirmed: false,
             is_pinned: false,
             recovery: Recovery::default(),
             forks: super::Forks::default(),
@@ -92,10 +94,16 @@ impl ClusterImage {
         }
 
         let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).collect();
+        let has_safeguards = self.level >= ClusterLevel::SAFEGUARDS;
+        let branch = self.last_branch_version();
         self.change_partition(id, partition, |info| {
             if ends_recovery {
-                info.kept_of.clear();
+                let discarded = std::mem::take(&mut info.kept_of);
+                if has_safeguards {
+                    info.displaced.extend(discarded);
+                }
             }
+            info.is_unconfirmed |= has_safeguards && info.assigned <= branch;
             info.is_pinned |= pins;
             if target.is_empty() {
                 info.call_off(version);

@@ -135,10 +135,14 @@ pub struct PartitionRecord {
     settled: Vec<i32>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     kept_of: Vec<i32>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    displaced: Vec<i32>,
     founders: Vec<i32>,
     assigned: u64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pinned: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    unconfirmed: bool,
     /// Absent until the first recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     recovery: Option<RecoveryRecord>,
@@ -431,8 +435,10 @@ impl PartitionRecord {
             removing,
             settled,
             kept_of,
+            displaced,
             founders,
             assigned,
+            is_unconfirmed,
             is_pinned,
             recovery,
             forks,
@@ -445,9 +451,11 @@ impl PartitionRecord {
             removing: removing.clone(),
             settled: settled.clone(),
             kept_of: kept_of.clone(),
+            displaced: displaced.clone(),
             founders: founders.clone(),
             assigned: *assigned,
             pinned: *is_pinned,
+            unconfirmed: *is_unconfirmed,
             recovery: (*recovery != Recovery::default()).then_some(RecoveryRecord {
                 incarnation: recovery.incarnation.0,
                 term: recovery.term.0,
@@ -469,8 +477,10 @@ impl PartitionRecord {
             removing: self.removing,
             settled: self.settled,
             kept_of: self.kept_of,
+            displaced: self.displaced,
             founders: self.founders,
             assigned: self.assigned,
+            is_unconfirmed: self.unconfirmed,
             is_pinned: self.pinned,
             recovery: self.recovery.map_or_else(Recovery::default, |record| Recovery {
                 incarnation: Incarnation(record.incarnation),

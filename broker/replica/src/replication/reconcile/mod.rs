@@ -190,6 +190,8 @@ async fn set_aside(host: &impl ReplicaHost, image: &ClusterImage, mut groups: Ve
                 Ok(()) => {}
                 Err(error @ StorageError::SyncFailed { .. }) => return host.fail_storage(error),
                 Err(error) if error.is_disk_full() && holds_own_place(group) => {
+                    host.replicas().reconciler.borrow_mut().note_unquarantined(group);
+                    host.replicas().screening.note_fenced(group);
                     postpone_for_space(host, image, group, &error);
                 }
                 Err(error) => {

@@ -88,6 +88,8 @@ pub(in crate::replication) struct Reconciler {
     /// Replicas to create even if their topics do not change.
     postponed: BTreeSet<GroupId>,
     lacks_space: bool,
+    /// Logs that a full drive has kept out of the quarantine. A later plan may no longer see the reason for it.
+    unquarantined: BTreeSet<GroupId>,
     /// Missing replicas that may have existed before a recovery of the metadata. Each waits for another seat.
     distrusted: BTreeMap<GroupId, (Seat, Incarnation)>,
     pub(super) reclaims: Reclaims,
@@ -133,6 +135,7 @@ impl Reconciler {
         let is_suspect = is_still_distrusted || may_have_voted;
 
         let Some(log) = local.descriptor(group) else {
+            self.unquarantined.remove(&group);
             self.plan_creation(plan, group, is_suspect, local);
             return;
         };
@@ -151,13 +154,19 @@ impl Reconciler {
                 if may_be_kept { Change::Fence } else { Change::SetAside }
             }
             (None, _) | (_, None) => {
-                let change = change_after_recoveries(plan, group, log.incarnation, local);
+                let change = match change_after_recoveries(plan, group, log.incarnation, local) {
+                    Change::Remove | Change::Configure if self.unquarantined.contains(&group) => Change::SetAside,
+                    change => change,
+                };
                 if matches!(change, Change::Remove | Change::SetAside) {
                     self.plan_creation(plan, group, is_suspect, local);
                 }
                 change
             }
         };
+        if change != Change::Fence {
+            self.unquarantined.remove(&group);
+        }
         plan.changes.push((group, change));
     }
 
@@ -201,6 +210,11 @@ impl Reconciler {
     pub(super) fn postpone_for_space(&mut self, group: GroupId) -> bool {
         self.postpone(group);
         !std::mem::replace(&mut self.lacks_space, true)
+    }
+
+    /// No later plan deletes this log.
+    pub(super) fn note_unquarantined(&mut self, group: GroupId) {
+        self.unquarantined.insert(group);
     }
 
     pub(super) fn has_postponed(&self) -> bool {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Forks, PartitionInfo, Vintage};
 use thalweg_protocol::{KafkaOffset, NodeId};
-use thalweg_raft_types::{GroupId, Term};
+use thalweg_raft_types::{GroupId, Incarnation, Term};
 use thalweg_storage::io::PlantedBug;
 
 use crate::orders::remote::may_be_uploaded;
@@ -76,6 +76,10 @@ pub enum Refusal {
     NoReplica,
     #[error("the controller did not confirm the recovery: {0}")]
     Unconfirmed(String),
+    #[error(
+        "another recovery or a move has overtaken this one, which was to keep node {0}: look at the partition again"
+    )]
+    Overtaken(i32),
     #[error("the replica did not become leader; check its node's log")]
     NotElected,
     #[error(
@@ -175,6 +179,37 @@ pub(super) fn command(
     let term = terms.fold(Term::from(info.leadership.epoch()).0, u64::max);
     let from_store = sources == Sources::ReplicaAndStore;
     Ok(Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term, from_store })
+}
+
+/// A recovery that has begun.
+pub(super) struct Kept {
+    group: GroupId,
+    node: i32,
+    incarnation: Incarnation,
+}
+
+impl Kept {
+    /// Fails unless an incarnation has begun from the replica on `node` between the two images.
+    pub(super) fn between(
+        before: &ClusterImage,
+        after: &ClusterImage,
+        group: GroupId,
+        node: i32,
+    ) -> Result<Self, Refusal> {
+        let infos = before.partition_of_group(group).zip(after.partition_of_group(group));
+        let (earlier, later) = infos.ok_or(Refusal::UnknownPartition)?;
+        let directory = before.brokers.get(&node).ok_or(Refusal::NoReplicaOn(node))?.directory_id;
+
+        let incarnation = later.recovery.incarnation;
+        let has_begun = incarnation > earlier.recovery.incarnation && later.is_recovered_from(node, directory);
+        if has_begun { Ok(Self { group, node, incarnation }) } else { Err(Refusal::Overtaken(node)) }
+    }
+
+    /// Fails if another recovery has followed.
+    pub(super) fn check(&self, image: &ClusterImage) -> Result<(), Refusal> {
+        let info = image.partition_of_group(self.group).ok_or(Refusal::UnknownPartition)?;
+        if info.recovery.incarnation == self.incarnation { Ok(()) } else { Err(Refusal::Overtaken(self.node)) }
+    }
 }
 
 fn logs(holdings: &[(i32, Holding)]) -> impl Iterator<Item = (i32, LogEnd)> {

@@ -22,8 +22,8 @@ use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Limit, Term};
 use thalweg_reactor::join_all;
 
-use self::choice::UncleanElections;
 pub use self::choice::{Holding, LogEnd, Refusal, Sources};
+use self::choice::{Kept, UncleanElections};
 use self::restore::Restoration;
 use self::unclean_topics::UncleanTopics;
 use super::screening::Foreign;
@@ -124,11 +124,12 @@ pub async fn recover(
     time_max: Duration,
 ) -> Result<(), Refusal> {
     let sources = Sources::of(&host.metadata(), &host.settings(), group);
-    begin(host, group, node, sources).await?;
+    let kept = begin(host, group, node, sources).await?;
     await_partition(host, group, STORE_TIME_MAX, &|info| !info.recovery.awaits_store)
         .await
         .ok_or(Refusal::AwaitsStore)?;
-    await_leader(host, group, time_max).await
+    await_leader(host, group, time_max).await?;
+    kept.check(&host.metadata())
 }
 
 /// Like [`recover`], and gives up the records that only the remote store has.
@@ -141,11 +142,12 @@ pub async fn recover_without_store(
     node: Option<i32>,
     time_max: Duration,
 ) -> Result<(), Refusal> {
-    begin(host, group, node, Sources::Replica).await?;
-    await_leader(host, group, time_max).await
+    let kept = begin(host, group, node, Sources::Replica).await?;
+    await_leader(host, group, time_max).await?;
+    kept.check(&host.metadata())
 }
 
-async fn begin(host: &impl ReplicaHost, group: GroupId, node: Option<i32>, sources: Sources) -> Result<(), Refusal> {
+async fn begin(host: &impl ReplicaHost, group: GroupId, node: Option<i32>, sources: Sources) -> Result<Kept, Refusal> {
     let image = host.metadata();
     let ((topic, index), info) =
         image.groups.get(&group).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
@@ -170,7 +172,11 @@ async fn begin(host: &impl ReplicaHost, group: GroupId, node: Option<i32>, sourc
     let command = choice::command(&image, group, node, &holdings, sources)?;
     tracing::warn!(%topic, partition = index.0, node, replicas = ?info.replicas, "unclean election: keeping only this replica; records that it lacks are lost");
     host.submit(vec![command]).await.map_err(Refusal::Unconfirmed)?;
-    Ok(())
+
+    // The command does nothing after another change of the replicas.
+    let changed = await_partition(host, group, ELECTION_TIME_MAX, &|later| later.assigned != info.assigned).await;
+    changed.ok_or_else(|| Refusal::Unconfirmed("this node's metadata does not show it".to_owned()))?;
+    Kept::between(&image, &host.metadata(), group, node)
 }
 
 async fn await_leader(host: &impl ReplicaHost, group: GroupId, time_max: Duration) -> Result<(), Refusal> {
@@ -316,6 +322,50 @@ mod tests {
 
     pub(super) fn info(image: &ClusterImage) -> &PartitionInfo {
         image.partition_of_group(GROUP).unwrap()
+    }
+
+    fn keep(image: &ClusterImage, node: i32) -> Command {
+        choice::command(image, GROUP, node, &[], Sources::Replica).unwrap()
+    }
+
+    #[test]
+    fn of_two_recoveries_at_once_the_second_is_refused() {
+        let before = cluster(3);
+        let mut after = before.clone();
+        after.apply(keep(&before, 1)).unwrap();
+        after.apply(keep(&before, 2)).unwrap();
+
+        assert_eq!(Kept::between(&before, &after, GROUP, 2).err(), Some(Refusal::Overtaken(2)));
+
+        let first = Kept::between(&before, &after, GROUP, 1).unwrap();
+        assert_eq!(first.check(&after), Ok(()));
+        after.apply(keep(&after, 2)).unwrap();
+        assert_eq!(first.check(&after), Err(Refusal::Overtaken(1)));
+    }
+
+    #[test]
+    fn a_second_recovery_asks_the_nodes_of_an_interrupted_move() {
+        let mut image = cluster(5);
+        let reassign = |replicas, assigned| Command::ReassignPartition { id: TOPIC, partition: 0, replicas, assigned };
+        image.apply(reassign(Some(vec![1, 4, 5]), None)).unwrap();
+        image.apply(keep(&image, 1)).unwrap();
+        assert_eq!(info(&image).holders(), [1, 2, 3, 4, 5]);
+
+        image.apply(reassign(Some(vec![1, 2, 3]), Some(info(&image).assigned))).unwrap();
+        image.apply(Command::FinishReassignment { id: TOPIC, partition: 0, assigned: info(&image).assigned }).unwrap();
+        assert_eq!(info(&image).holders(), [1, 2, 3]);
+    }
+
+    #[test]
+    fn an_operators_target_hides_no_replica_from_a_second_recovery() {
+        let mut image = cluster(5);
+        image.apply(keep(&image, 1)).unwrap();
+        let replicas = Some(vec![1, 4, 5]);
+        image.apply(Command::ReassignPartition { id: TOPIC, partition: 0, replicas, assigned: None }).unwrap();
+        assert_eq!(info(&image).holders(), [1, 4, 5, 2, 3]);
+
+        image.apply(keep(&image, 2)).unwrap();
+        assert_eq!(info(&image).replication_factor(), 3);
     }
 
     #[test]

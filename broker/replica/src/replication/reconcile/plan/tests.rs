@@ -190,6 +190,31 @@ fn a_log_with_other_founders_is_set_aside_although_the_image_lacks_its_fork() {
     assert_eq!(changes, [Change::SetAside]);
 }
 
+#[test]
+fn a_log_that_a_full_drive_keeps_out_of_the_quarantine_is_never_removed() {
+    // Only a lost line of the metadata has moved the replica to this node.
+    let mut node = Node::new(4);
+    node.after([register(4), create()]);
+    node.logs.insert(GROUP, Incarnation::ZERO);
+    assert_eq!(node.after([recover_metadata()]), (vec![Change::SetAside], vec![]));
+
+    node.reconciler.note_unquarantined(GROUP);
+    node.reconciler.postpone_for_space(GROUP);
+    assert_eq!(node.after([]), (vec![Change::SetAside], vec![]));
+}
+
+#[test]
+fn a_target_that_no_move_has_reached_removes_no_log_of_a_lost_line() {
+    for target in [vec![3, 2, 1], vec![1, 2, 5]] {
+        let mut node = Node::new(4);
+        node.after([register(4), register(5), create()]);
+        node.logs.insert(GROUP, Incarnation::ZERO);
+
+        let reassign = Command::ReassignPartition { id: TOPIC, partition: 0, replicas: Some(target), assigned: None };
+        assert_eq!(node.after([recover_metadata(), reassign]), (vec![Change::SetAside], vec![]));
+    }
+}
+
 /// Node 2, after a lost line of the metadata has recovered the partition from it.
 fn with_lost_incarnation() -> Node {
     let mut node = Node::with_replica(2);
