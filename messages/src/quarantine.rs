@@ -11,6 +11,8 @@ pub enum QuarantineRequest {
     List { after: Option<String> },
     /// The number of given-up logs that become entries once their partitions have all replicas again.
     Pending,
+    /// The log directories that the node has started without. Their entries are unknown.
+    DeadDrives,
     /// The base offsets of an entry's segments.
     Segments { path: String },
     /// The next piece of a segment.
@@ -27,6 +29,7 @@ pub enum QuarantineReply {
     /// Empty after the last page.
     Entries(Vec<Quarantined>),
     Pending(usize),
+    DeadDrives(Vec<String>),
     Segments(Vec<i64>),
     /// In Base64. Empty at the segment's end.
     Piece(String),

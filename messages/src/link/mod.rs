@@ -179,6 +179,8 @@ pub enum LinkRequest {
     Delete {
         name: String,
         with_mirrors: bool,
+        #[serde(default, skip_serializing_if = "Consent::is_empty")]
+        accept: Consent,
     },
     Switch(Switch),
     Follow(Follow),

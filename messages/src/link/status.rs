@@ -181,6 +181,9 @@ pub struct MirrorStatus {
     pub stranded: i64,
     #[serde(default)]
     pub cut: Option<MirrorCut>,
+    /// A failover has promoted it, so it may lack records of its source.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_failed_over: bool,
 }
 
 impl MirrorStatus {

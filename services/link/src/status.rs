@@ -147,5 +147,6 @@ fn mirror_status(topic: &Topic, mirror: &Mirror, reports: &[Progress]) -> Mirror
         partitions,
         stranded: reports.iter().filter_map(|report| report.stranded.get(&*topic.name)).sum(),
         cut: reports.iter().find_map(|report| report.cuts.get(&*topic.name)).cloned(),
+        has_failed_over: mirror.stage == Stage::Promoted && topic.succession.has_failed_over,
     }
 }

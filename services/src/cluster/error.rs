@@ -18,6 +18,9 @@ pub enum Error {
     /// An operator's request that cannot succeed as it is.
     #[error("{0}")]
     Invalid(String),
+    /// A group has refused offsets because of its members.
+    #[error("it has members")]
+    HasMembers,
     /// A later attempt may succeed.
     #[error("{0}")]
     Unavailable(String),
@@ -37,7 +40,7 @@ impl Error {
     /// The code for an operator's client.
     pub const fn code(&self) -> ErrorCode {
         match self {
-            Self::Invalid(_) | Self::Stopped(_) => ErrorCode::InvalidRequest,
+            Self::Invalid(_) | Self::HasMembers | Self::Stopped(_) => ErrorCode::InvalidRequest,
             Self::Client(_) | Self::Admin(_) | Self::Unavailable(_) | Self::NoLoginKey { .. } | Self::Moved => {
                 ErrorCode::BrokerNotAvailable
             }

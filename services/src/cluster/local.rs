@@ -84,7 +84,7 @@ impl LocalCluster {
             return shares::set_offsets(self.client.clone(), &reset.group, &offsets).await;
         }
         let is_stored = self.commit_offsets(&reset.group, &offsets).await?;
-        if is_stored { Ok(()) } else { Err(Error::Invalid("it has members".to_owned())) }
+        if is_stored { Ok(()) } else { Err(Error::HasMembers) }
     }
 }
 
@@ -184,7 +184,7 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
         let outcome = self.as_ref().broker.ask_cores(|reply| Job::ResetGroup { reset, reply }).await?;
         outcome.map_err(|code| match code {
             ErrorCode::GroupIdNotFound => Error::Invalid("a group of another kind has its name".to_owned()),
-            ErrorCode::NonEmptyGroup => Error::Invalid("it has members".to_owned()),
+            ErrorCode::NonEmptyGroup => Error::HasMembers,
             ErrorCode::UnsupportedVersion => Error::Invalid("share groups are switched off".to_owned()),
             ErrorCode::InvalidGroupId | ErrorCode::GroupMaxSizeReached => Error::Invalid(code.name().to_owned()),
             _ => Error::Unavailable(format!("cannot set the offsets of group `{group:.100}`: {}", code.name())),

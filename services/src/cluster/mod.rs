@@ -51,8 +51,8 @@ pub trait Cluster: Clone + 'static {
     async fn is_empty(&self, topic: &str) -> Result<bool>;
 
     /// Sets a group's offsets and fences the members that read those topics (ADR 0078). Returns when both are durable.
-    /// Fails with [`Error::Invalid`] if a repetition is of no use. Below cluster level 7 the topics must exist, and a
-    /// group with members is refused. A link's [`ResetRule`] holds only from that level on.
+    /// Fails with [`Error::Invalid`] if the group cannot take them. Below cluster level 7 the topics must exist, and
+    /// members give [`Error::HasMembers`]. A link's [`ResetRule`] holds only from that level on.
     async fn reset_group(&self, reset: GroupReset) -> Result<()>;
 
     /// Those of the wanted groups that exist. A cluster whose coordinators answer no admin requests has none.

@@ -4,6 +4,7 @@ use thalweg_admin::groups::reset::Change;
 use thalweg_admin::groups::{self, Listed, committed, share_offsets};
 use thalweg_client::driver::Client;
 use thalweg_messages::link::GroupOffset;
+use thalweg_protocol::ErrorCode;
 
 use super::{Error, Result, TopicOffsets};
 
@@ -35,6 +36,9 @@ pub(super) async fn set_offsets(mut client: Client, group: &str, offsets: &Topic
     }
 
     match share_offsets::alter(&mut client, group, &changes).await {
+        Err(thalweg_admin::Error::Client(error)) if error.code() == Some(ErrorCode::NonEmptyGroup) => {
+            Err(Error::HasMembers)
+        }
         Err(thalweg_admin::Error::Client(error)) if error.code().is_some_and(|code| !code.is_retriable()) => {
             Err(Error::Invalid(error.to_string()))
         }

@@ -259,6 +259,27 @@ fn a_share_groups_refused_settings_are_named_and_cost_nothing_else() {
 }
 
 #[test]
+fn offsets_that_a_group_of_another_kind_refuses_are_named_and_set_later() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..5));
+    east.commit("jobs", "orders", 3);
+    west.run("topic create own");
+    west.run("group reset-offsets jobs --share --topic own --to-earliest --execute");
+
+    west.mirror(&east);
+    west.says("link status", "group `jobs`: a group of another kind has its name");
+    west.refuses("link promote east --quiet 0s", "missing-offsets");
+    let promoted = west.run("link promote east --quiet 0s --accept missing-offsets");
+    assert!(promoted.contains("offsets that a switch has not set yet: group `jobs`"), "{promoted}");
+    west.refuses("link delete east", "missing-offsets");
+
+    west.run("group delete jobs");
+    becomes(Some(3), || west.committed("jobs", "orders"));
+    eventually(|| west.try_run("link delete east"));
+}
+
+#[test]
 fn a_revocation_reaches_an_old_site_that_rejoins_without_a_failback() {
     let ((_east, east), (_west, west)) = (one_with(guarded()), one_with(guarded()));
     east.run("topic create orders");

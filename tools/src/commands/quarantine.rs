@@ -135,9 +135,12 @@ fn list(cluster: &mut Cluster, selection: &Selection) -> Result<Listing, Failure
 
     let mut listing = Listing::default();
     for node in nodes {
-        match entries_of(cluster, node) {
-            Ok(entries) => listing.entries.extend(entries.into_iter().map(|entry| Listed { node, entry })),
-            Err(failure) => drop(listing.unread.insert(node, failure.to_string())),
+        let read = entries_of(cluster, node).and_then(|entries| {
+            listing.entries.extend(entries.into_iter().map(|entry| Listed { node, entry }));
+            check_drives(cluster, node)
+        });
+        if let Err(failure) = read {
+            listing.unread.insert(node, failure.to_string());
         }
     }
     if let Some(path) = &selection.path {
@@ -160,6 +163,13 @@ fn entries_of(cluster: &mut Cluster, node: i32) -> Result<Vec<Quarantined>, Fail
             _ => return Err(misfit()),
         }
     }
+}
+
+fn check_drives(cluster: &mut Cluster, node: i32) -> Result<(), Failure> {
+    let QuarantineReply::DeadDrives(dirs) = ask(cluster, node, QuarantineRequest::DeadDrives)? else {
+        return Err(misfit());
+    };
+    if dirs.is_empty() { Ok(()) } else { Err(Failure::new(format!("node {node} cannot read {}", dirs.join(", ")))) }
 }
 
 fn check_complete(listing: &Listing) -> Result<(), Failure> {

@@ -259,7 +259,11 @@ impl<S: Site> Copier<S> {
             && let Some(noticed) = stop.lost_from()
         {
             replica.status.borrow_mut().confirmed_epoch = None;
-            let fork = self.find_fork(replica).await?;
+            let fork = match self.find_fork(replica, KafkaOffset(noticed)).await {
+                Ok(fork) => fork,
+                Err(error) if self.would_notice_again(replica, route).await => return Err(error),
+                Err(_) => KafkaOffset(noticed),
+            };
             if fork.0 < noticed {
                 return Err(Error::Stopped(match *stop {
                     Stop::Truncated { end, source_end, .. } => Stop::Truncated { end, source_end, fork: Some(fork.0) },
@@ -270,7 +274,14 @@ impl<S: Site> Copier<S> {
         outcome
     }
 
-    async fn find_fork(&self, replica: &Replica) -> Result<KafkaOffset> {
+    /// Without leader epochs, a copy goes on as soon as the source has grown beyond its end.
+    async fn would_notice_again(&self, replica: &Replica, route: &follow::Route) -> bool {
+        let Some(source_epoch) = route.epoch else { return false };
+        let position = replica.look(&self.run.site, Order::Follow { source_epoch }).await;
+        position.is_ok_and(|position| !cursor::Cursor::new(position.end.offset, position.last).is_confirmed())
+    }
+
+    async fn find_fork(&self, replica: &Replica, noticed: KafkaOffset) -> Result<KafkaOffset> {
         let Running { site, source, link, .. } = &*self.run;
         let source_name = link.source_name(&replica.topic);
         let own = site.own();
@@ -279,7 +290,7 @@ impl<S: Site> Copier<S> {
 
         let mirror = ours.log(&replica.topic, replica.index as usize).ok_or(Error::Moved)?;
         let original = theirs.log(source_name, replica.index as usize).ok_or(Error::Moved)?;
-        fork::find(&mirror, &original, None).await
+        fork::find(&mirror, &original, Some(noticed)).await
     }
 
     async fn stop(&self, replica: &Replica, stop: &Stop) -> Result<()> {

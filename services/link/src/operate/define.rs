@@ -1,11 +1,12 @@
 //! Creates, alters and deletes links, and resumes their partitions.
 
 use thalweg_messages::link::{Alteration, LinkSpec, LinkState, Login, Plan, Stage, Stop};
+use thalweg_messages::loss::{Consent, Losses};
 use thalweg_model::limits::RESOURCE_SETTINGS_MAX_BYTES;
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, OWN_PRODUCER_IDS};
 use thalweg_model::selection::Selection;
 
-use super::losses::log_start;
+use super::losses::{groups, log_start};
 use super::{Refusal, differences, find, promotion};
 use crate::lead::entries::Baseline;
 use crate::lead::missing::{Listing, Missing};
@@ -140,7 +141,7 @@ pub(crate) async fn put(site: &impl Site, source: &impl SourceCluster, link: &Li
 }
 
 /// Returns the names of the deleted mirrors.
-pub(super) async fn delete(site: &impl Site, name: &str, with_mirrors: bool) -> Result<Vec<String>> {
+pub(super) async fn delete(site: &impl Site, name: &str, with_mirrors: bool, accept: &Consent) -> Result<Vec<String>> {
     let view = View::observe(site, &find(&site.image(), name)?).await;
     let (promoted, active): (Vec<_>, Vec<_>) = view.mirrors().partition(|seen| seen.mirror.stage == Stage::Promoted);
     if let Some(seen) = active.first().filter(|_| !with_mirrors) {
@@ -155,6 +156,9 @@ pub(super) async fn delete(site: &impl Site, name: &str, with_mirrors: bool) -> 
             seen.status.name
         )));
     }
+
+    let losses: Losses = groups::owed(site, &view.link).await?.into_iter().collect();
+    losses.check(accept).map_err(Refusal::Losses)?;
 
     // The source would otherwise keep its fence, and no site would take writes.
     if !view.in_stage(Stage::Draining).is_empty() {

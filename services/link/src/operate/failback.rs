@@ -14,7 +14,7 @@ use thalweg_model::selection::Selection;
 
 use super::announce::announce;
 use super::define::{check_free, creation, forget, probe};
-use super::losses::of_topic;
+use super::losses::{groups, of_topic};
 use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
 use crate::lead::entries::{self, Baseline};
@@ -61,9 +61,10 @@ pub(super) async fn fail_back(
         }
     }
 
-    let live_sources = live_sources(&image, &link, roles.as_ref());
+    let mut losses = live_sources(&image, &link, roles.as_ref());
+    losses.extend(groups::owed(site, &link).await?);
     if !is_dry {
-        live_sources.check(&accept).map_err(Refusal::Losses)?;
+        losses.check(&accept).map_err(Refusal::Losses)?;
     }
 
     // A fence that arrives during the request would count as another cluster's switch. The failback itself needs none.
@@ -75,7 +76,7 @@ pub(super) async fn fail_back(
         RemoteRequest::Return { spec, login, cluster: site.cluster_id(), topics, shared_entries, accept, is_dry };
     let mut reply = remote::ask(&source, request).await.map_err(of_old_site)?;
     if let LinkReply::Plan(plan) = &mut reply {
-        plan.losses.extend(live_sources);
+        plan.losses.extend(losses);
         let aftermath = "what it takes until the failback has reached all its leaders is set aside";
         plan.notes.extend(unfenced.map(|error| Problem::Unfenced.line(&format!("{error}; {aftermath}"))));
     }
@@ -91,12 +92,15 @@ fn live_sources(image: &ClusterImage, link: &Link, roles: Option<&Roles>) -> Los
         return Losses::default();
     }
 
-    let mut losses = Losses::default();
+    const LEFT_OPEN: &str = "its failover has left the source alone, as a rehearsal does, and a failback would rewind \
+                             that source and stop its writes; `thalweg link follow` ends a rehearsal";
+    let deleted = image.open_sources_of_deleted(&link.spec.name);
+    let mut losses: Losses = deleted.map(|source| of_topic(LossKind::LiveSource, source.name, LEFT_OPEN)).collect();
+
     for (topic, mirror) in image.mirrors(&link.spec.name) {
         let role = roles.and_then(|roles| roles.get(link.source_name(&topic.name)));
         let detail = if topic.has_left_source_open() {
-            "its failover has left the source alone, as a rehearsal does, and a failback would rewind that source and \
-             stop its writes; `thalweg link follow` ends a rehearsal"
+            LEFT_OPEN
         } else if role.is_some_and(|role| is_unfenced_by_operator(link, topic, mirror, role)) {
             "an operator has unfenced its source, and a failback would rewind that source and stop its writes; \
              `thalweg link follow` keeps that site in production"
@@ -167,11 +171,17 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
 
     let listing = Listing::read(&source, &link, false).await?;
     let mut candidates = Vec::new();
+    let mut hidden = Vec::new();
     for shared in &topics {
         let Some(local) = image.topic(&shared.name).filter(|local| local.id == shared.id) else { continue };
         let is_following =
             earlier.is_some() && local.active_mirror().is_some_and(|mirror| mirror.link == link.spec.name);
-        if is_following || !listing.topics.iter().any(|topic| topic.name == shared.name) {
+        if is_following {
+            continue;
+        }
+        if !listing.topics.iter().any(|topic| topic.name == shared.name) {
+            let reason = "the promoted site hides it from the link's user, who needs DESCRIBE and READ";
+            hidden.push((shared.name.clone(), Error::Invalid(reason.to_owned())));
             continue;
         }
 
@@ -186,7 +196,8 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
             hands_back_unmarked: shared.ends_at_cut && image.level >= ClusterLevel::SAFEGUARDS,
         });
     }
-    let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
+    let Returns { mirrors, mut failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
+    failed.extend(hidden);
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
 
     let mut missing =
@@ -209,7 +220,7 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
     }
     plan.losses = losses;
     plan.notes.extend(notes);
-    plan.notes.extend(unshared(&image, &link, &listing)?);
+    plan.notes.extend(unshared(&image, &link, &listing, &topics)?);
     if is_dry {
         return Ok(plan);
     }
@@ -268,14 +279,16 @@ fn check_succession(
 }
 
 /// A link deletes no topic, so one that the promoted site has deleted or never had stays.
-fn unshared(image: &ClusterImage, link: &Link, listing: &Listing) -> Result<Vec<String>> {
+fn unshared(image: &ClusterImage, link: &Link, listing: &Listing, shared: &[SharedTopic]) -> Result<Vec<String>> {
     let selection = Selection::parse(&link.spec.topics)?;
     let is_matching = |name: &str| is_mirrorable(name) && selection.has(name) && name != plan::SCHEMAS_TOPIC;
     let own = image
         .topics
         .values()
         .filter(|topic| !topic.internal && is_matching(&topic.name) && topic.active_mirror().is_none());
-    let unshared = own.filter(|own| listing.topics.iter().all(|topic| topic.name != *own.name));
+    let listed = listing.topics.iter().map(|topic| topic.name.as_str());
+    let theirs: BTreeSet<&str> = listed.chain(shared.iter().map(|topic| topic.name.as_str())).collect();
+    let unshared = own.filter(|own| !theirs.contains(&*own.name));
 
     let (fenced, writable): (Vec<_>, Vec<_>) = unshared.partition(|topic| topic.fence.is_some());
     let fates = [

@@ -15,7 +15,7 @@ use thalweg_model::selection::Selection;
 
 use super::announce::announce;
 use super::define::{forget, probe};
-use super::losses::{Findings, of_topic};
+use super::losses::{Findings, groups, of_topic};
 use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
 use crate::lead::entries;
@@ -117,6 +117,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let mut findings = find_losses(site, &image, &plan, losses, has_other_writable(&image, &names)).await;
     if !is_same_source {
         findings.others.extend(forgotten_fences(&image, &request.name, &names));
+        findings.others.extend(groups::owed(site, &before).await?);
     }
     plan.losses = findings.all();
     if request.is_dry {

@@ -84,8 +84,8 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
             LinkReply::Plan(define::create(site, spec, &login, is_dry).await?)
         }
         LinkRequest::Alter { name, alteration } => LinkReply::Plan(define::alter(site, &name, alteration).await?),
-        LinkRequest::Delete { name, with_mirrors } => {
-            LinkReply::Topics(define::delete(site, &name, with_mirrors).await?)
+        LinkRequest::Delete { name, with_mirrors, accept } => {
+            LinkReply::Topics(define::delete(site, &name, with_mirrors, &accept).await?)
         }
         LinkRequest::Resume { name, topics } => LinkReply::Topics(define::resume(site, &name, &topics).await?),
         LinkRequest::HandBack { name, groups, topics } => {
@@ -110,6 +110,7 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
 async fn status(site: &impl Site, link: &Arc<Link>) -> LinkStatus {
     let (View { mut status, .. }, moved) = join(View::observe(site, link), Moved::find(site, link, &|_| true)).await;
     moved.add_to(&mut status);
+    positions::add_stored_debts(site, link, &mut status).await;
     status
 }
 

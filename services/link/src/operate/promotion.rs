@@ -49,6 +49,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
             findings.others.extend(retention::of_mirror(site, seen, &described).await);
         }
         findings.others.extend(groups::unreadable(&source, view, &names).await);
+        findings.others.extend(groups::unwritable(site, view).await);
         findings.others.extend(transactions::lasting(site, &source, view, &moving, &inspection).await?);
         findings.others.extend(rules::unenforced(site, &source, link).await);
         plan.notes.extend(switching.moved_groups(site).await.conflicts_with(&source, link).await);

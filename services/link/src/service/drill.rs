@@ -10,7 +10,7 @@ use thalweg_client::{Brokers as _, check_with_message, topic_name};
 use thalweg_messages::link::{
     Drill, Follows, LinkReply, LinkRequest, LinkSpec, LinkState, LinkStatus, MirrorCut, Stage, Switch, SwitchKind,
 };
-use thalweg_messages::loss::{Consent, Losses};
+use thalweg_messages::loss::{Consent, LossKind, Losses};
 use thalweg_model::metadata::{Command, Link};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
@@ -169,7 +169,8 @@ async fn measure(site: &Local, source: &Kafka, link: &Arc<Link>) -> Result<Drill
 async fn clean_up(site: &Local, name: &str) -> Result<()> {
     let deadline = Instant::now() + CLEAN_UP_TIME_MAX;
     while site.image().links.contains_key(name) {
-        match operate::answer(site, LinkRequest::Delete { name: name.to_owned(), with_mirrors: true }).await {
+        let accept = Consent::default().with(LossKind::MissingOffsets);
+        match operate::answer(site, LinkRequest::Delete { name: name.to_owned(), with_mirrors: true, accept }).await {
             Err(error) if Instant::now() > deadline => return Err(error),
             _ => site.sleep(POLL_INTERVAL).await,
         }

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
 use thalweg_testkit::SmallDisk;
-use thalweg_testkit::{Broker, Cluster, Options};
+use thalweg_testkit::{Broker, Cluster, Options, try_operate};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::losses::wiped::votes_owed;
@@ -54,6 +54,8 @@ fn a_node_goes_on_without_a_drive_and_takes_it_back() {
     cluster.node(1).restart();
     assert!(cluster.node(1).log().contains("this drive is dead"));
     await_dead_drives(cluster.node(1), 1);
+    let unknown = try_operate(&bootstrap, "quarantine list").unwrap_err();
+    assert!(unknown.contains(&format!("node 1 cannot read {}", second.display())), "{unknown}");
     for topic in SHARED {
         await_made_again(cluster.node(1), &first, topic);
         let all = replicas(cluster.node(2), topic).0;

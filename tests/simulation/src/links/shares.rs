@@ -52,7 +52,7 @@ pub(super) async fn reset(site: &SimSite, reset: &GroupReset) -> Result<()> {
     for TopicReset { id, offsets: starts, .. } in &reset.topics {
         let topic = *id;
         if topic == READ_TOPIC_ID && group == sharer::group_of(site.site) {
-            return Err(Error::Invalid("the group has members".to_owned()));
+            return Err(Error::HasMembers);
         }
         for (partition, start) in starts {
             let key = StateKey { group: StrBytes::from_string(group.to_owned()), topic, partition: *partition };

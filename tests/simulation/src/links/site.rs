@@ -292,7 +292,7 @@ impl Cluster for SimSite {
         }
         // The other groups are in use at both sites, by clients that commit without a membership.
         if !reset.group.starts_with("linked-") && reset.group != READER {
-            return Err(Error::Invalid("it is in use".to_owned()));
+            return Err(Error::HasMembers);
         }
 
         let version = self.image().version;

@@ -14,6 +14,7 @@ use serde::Serialize;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::link::{LinkReply, LinkRequest, Problem};
 use thalweg_text::escape::printable;
+use thalweg_tools_base::consent::Accept;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -83,6 +84,8 @@ pub(crate) struct Delete {
     /// Also delete the mirrors that are not promoted, with their records
     #[arg(long)]
     with_mirrors: bool,
+    #[command(flatten)]
+    accept: Accept,
 }
 
 #[derive(Serialize)]
@@ -118,16 +121,19 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Unfence(Topics { topics }) => {
             change(LinkRequest::Unfence { topics: topics.clone() }, |topics| format!("unfenced {topics}"))
         }
-        Command::Delete(Delete { name, with_mirrors }) => delete(global, name, *with_mirrors),
+        Command::Delete(arguments) => delete(global, arguments),
     }
 }
 
-fn delete(global: &Global, name: &str, with_mirrors: bool) -> Result<(), Failure> {
+fn delete(global: &Global, arguments: &Delete) -> Result<(), Failure> {
+    let name = &arguments.name;
+    let with_mirrors = arguments.with_mirrors;
     let mut cluster = connect(global)?;
     let problems = status::of(&mut cluster, name).map(|status| status.problems).unwrap_or_default();
     let is_unfenced = problems.iter().any(|line| Problem::is_among(line, &[Problem::Unfenced]));
 
-    let topics = topics_of(&mut cluster, LinkRequest::Delete { name: name.to_owned(), with_mirrors })?;
+    let request = LinkRequest::Delete { name: name.clone(), with_mirrors, accept: arguments.accept.consent() };
+    let topics = topics_of(&mut cluster, request)?;
     global.output().emit(&Changed { topics }, |changed| {
         let mirrors = count(changed.topics.len() as u64, "topic");
         let done = if with_mirrors { format!("deleted the link and {mirrors}") } else { "deleted the link".to_owned() };

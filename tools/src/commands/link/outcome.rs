@@ -50,6 +50,7 @@ struct Ended {
 impl Switched {
     pub(super) fn read(
         cluster: &mut Cluster,
+        kind: SwitchKind,
         plan: SwitchPlan,
         before: &LinkStatus,
         after: &LinkStatus,
@@ -84,13 +85,18 @@ impl Switched {
             left_behind,
             losses: plan.losses,
             notes: plan.notes,
-            problems: after.problems.iter().filter(|problem| is_about_result(problem)).cloned().collect(),
+            problems: after.problems.iter().filter(|problem| is_about_result(problem, kind)).cloned().collect(),
         })
     }
 
     /// The first topic that has stayed behind although the link should have copied it.
     pub(super) fn unintended(&self) -> Option<&str> {
         self.left_behind.iter().find(|(_, left)| !left.is_intended).map(|(topic, _)| topic.as_str())
+    }
+
+    /// The reason that some groups still lack their offsets.
+    pub(super) fn owed_offsets(&self) -> Option<&String> {
+        self.problems.iter().find(|line| Problem::is_among(line, &[Problem::OwedOffsets]))
     }
 
     pub(super) fn text(&self, kind: SwitchKind) -> String {
@@ -138,9 +144,10 @@ impl Switched {
 }
 
 /// The source's silence is no news after a failover, and topics without a mirror have their own lines.
-fn is_about_result(problem: &str) -> bool {
+fn is_about_result(problem: &str, kind: SwitchKind) -> bool {
     let is_lacking = Problem::is_among(problem, &Problem::STATE) || Problem::is_among(problem, &Problem::SETTINGS);
-    is_lacking && !problem.contains("cannot connect")
+    let is_expected = matches!(kind, SwitchKind::Failover { .. }) && problem.contains("cannot connect");
+    is_lacking && !is_expected
 }
 
 /// The remark on a topic that does not have the source's latest cut.

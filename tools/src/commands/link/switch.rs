@@ -1,5 +1,6 @@
 //! `thalweg link promote` and `failover`. The cluster carries them out, and the command waits.
 
+use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -112,13 +113,39 @@ fn run(global: &Global, request: &Switch, manner: &Manner) -> Result<(), Failure
 
     let deadline = began + Duration::from_millis(manner.wait.unsigned_abs());
     let after = await_promoted(&mut cluster, request, &plan, deadline)?;
-    let switched = Switched::read(&mut cluster, plan, &before, &after, began.elapsed())?;
-    global.output().emit(&switched, |switched| switched.text(request.kind))?;
+    let is_promotion = matches!(request.kind, SwitchKind::Promotion { .. });
+    if is_promotion {
+        check_not_overtaken(&before, &after)?;
+    }
 
-    let may_leave = request.is_forced
-        || request.accept.accepts(LossKind::RemovedRecords)
-        || request.topics.is_some()
-        || matches!(request.kind, SwitchKind::Failover { .. });
+    let switched = Switched::read(&mut cluster, request.kind, plan, &before, &after, began.elapsed())?;
+    global.output().emit(&switched, |switched| switched.text(request.kind))?;
+    if is_promotion { check_promoted(request, &switched) } else { Ok(()) }
+}
+
+/// Another operator's failover leads to the same stage as the promotion.
+fn check_not_overtaken(before: &LinkStatus, after: &LinkStatus) -> Result<(), Failure> {
+    let earlier = before.mirrors.iter().filter(|mirror| mirror.has_failed_over);
+    let earlier: BTreeSet<&String> = earlier.map(|mirror| &mirror.name).collect();
+    match after.mirrors.iter().find(|mirror| mirror.has_failed_over && !earlier.contains(&mirror.name)) {
+        Some(mirror) => Err(Failure::new(format!(
+            "a failover has taken `{}` over meanwhile: it takes writes here, and may lack the source's last records",
+            mirror.name
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// A promotion promises all topics, and the offsets of all groups.
+fn check_promoted(request: &Switch, switched: &Switched) -> Result<(), Failure> {
+    if let Some(problem) = switched.owed_offsets()
+        && !request.accept.accepts(LossKind::MissingOffsets)
+    {
+        let hint = format!("start the groups once `thalweg link status {}` no longer shows this line", request.name);
+        return Err(Failure::new(format!("the mirrors are promoted, but there are {problem}")).hint(hint));
+    }
+
+    let may_leave = request.is_forced || request.accept.accepts(LossKind::RemovedRecords) || request.topics.is_some();
     match switched.unintended().filter(|_| !may_leave) {
         Some(topic) => {
             Err(Failure::new(format!("the mirrors are promoted, but the source's `{topic}` has stayed behind"))

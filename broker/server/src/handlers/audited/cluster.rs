@@ -69,6 +69,7 @@ fn quarantine_entry(request: &QuarantineRequest, this_node: i32) -> Option<Entry
         QuarantineRequest::Delete { path, accept, .. } => Some(with_consent(on("quarantine.delete", path), accept)),
         QuarantineRequest::List { .. }
         | QuarantineRequest::Pending
+        | QuarantineRequest::DeadDrives
         | QuarantineRequest::Segments { .. }
         | QuarantineRequest::Read { .. } => None,
     }
@@ -96,7 +97,9 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
             let entry = with_consent(link("link.alter", name), &alteration.accept);
             changes.fold(entry, |entry, (key, value)| entry.with(key, value))
         }
-        LinkRequest::Delete { name, with_mirrors } => link("link.delete", name).with("with_mirrors", with_mirrors),
+        LinkRequest::Delete { name, with_mirrors, accept } => {
+            with_consent(link("link.delete", name).with("with_mirrors", with_mirrors), accept)
+        }
         LinkRequest::Switch(switch) if !switch.is_dry => {
             let action = match switch.kind {
                 SwitchKind::Promotion { .. } => "link.promote",

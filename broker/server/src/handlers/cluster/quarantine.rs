@@ -30,7 +30,9 @@ const PIECE_BYTES: usize = 512 << 10;
 /// The right to the cluster. An entry may stem from an earlier topic of its name, so the topic's right is not enough.
 pub(super) const fn operation(request: &QuarantineRequest) -> Operation {
     match request {
-        QuarantineRequest::List { .. } | QuarantineRequest::Pending => Operation::Describe,
+        QuarantineRequest::List { .. } | QuarantineRequest::Pending | QuarantineRequest::DeadDrives => {
+            Operation::Describe
+        }
         _ => Operation::Alter,
     }
 }
@@ -46,6 +48,10 @@ pub(super) async fn answer(context: &Context, request: QuarantineRequest) -> Res
     match request {
         QuarantineRequest::List { after } => list(context, disk, after.as_deref()).await.map(QuarantineReply::Entries),
         QuarantineRequest::Pending => count_fenced(&context.core).await.map(QuarantineReply::Pending),
+        QuarantineRequest::DeadDrives => {
+            let dirs = shared.config.lost_dirs.iter().map(|dir| dir.display().to_string());
+            Ok(QuarantineReply::DeadDrives(dirs.collect()))
+        }
         QuarantineRequest::Segments { path } => {
             let entry = find_entry(context, disk, &path, Operation::Read).await?;
             let bases = entry.segments(disk).await.map_err(failed)?;

@@ -174,8 +174,12 @@ async fn read_source_log<S: Site>(lead: &Lead<S>, look: Look) -> Result<()> {
     let report = log.take_news();
     let topics = source_topics(lead, &report).await?;
     change(lead, |waiting| waiting.add(report, &topics, &ended)).await?;
-    lead.commits.must_repeat.set(topics.ends.values().any(Option::is_none));
+    let lacks_ends = topics.ends.values().any(Option::is_none);
+    lead.commits.must_repeat.set(lacks_ends);
 
+    if look == Look::Last && lacks_ends {
+        return Err(Error::Unavailable("a partition of the source's last commits has no leader".to_owned()));
+    }
     if look == Look::Last && log.is_committing(&ended) {
         return Err(Error::Unavailable("the source is completing a commit".to_owned()));
     }

@@ -22,7 +22,7 @@ pub(super) struct Book {
     /// Those that the source no longer has, while this cluster may.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) lapsed: GroupOffsets,
-    /// The positions of a failover's cut that could not be written.
+    /// The positions that a promotion or a failover could not write.
     pub(super) owed: GroupOffsets,
     /// By group. Only release 0.4.0 adds any, and it needs the field.
     pub(super) overruns: BTreeMap<String, Vec<Overrun>>,
@@ -102,7 +102,8 @@ impl Book {
         let unremembered = if has_prefix { &[Stage::Returning] } else { copied };
 
         self.served.retain(|topic| !is_lost(topic, copied));
-        take_topics(&mut self.owed, &|topic| is_lost(topic, copied));
+        let is_recreated = |topic: &str| image.topic(topic).is_some_and(|topic| topic.mirror.is_none());
+        take_topics(&mut self.owed, &|topic| is_lost(topic, copied) || is_recreated(topic));
         for all in [&mut self.carried, &mut self.lapsed] {
             take_topics(all, &|topic| is_lost(topic, unremembered));
         }
@@ -127,7 +128,7 @@ pub(super) fn remember(memory: &mut GroupOffsets, group: &str, topics: TopicOffs
 }
 
 /// Removes the positions in these places, and returns them.
-fn take(groups: &mut GroupOffsets, is_taken: &dyn Fn(Place<'_>) -> bool) -> GroupOffsets {
+pub(super) fn take(groups: &mut GroupOffsets, is_taken: &dyn Fn(Place<'_>) -> bool) -> GroupOffsets {
     let mut taken = GroupOffsets::new();
     for (group, topics) in groups.iter_mut() {
         for (topic, offsets) in topics.iter_mut() {

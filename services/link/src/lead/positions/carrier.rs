@@ -10,8 +10,8 @@ use thalweg_raft_types::Limit;
 use thalweg_replica::replication::cut::coordinator_of;
 use thalweg_service::cluster::{GroupReset, ResetRule, TopicOffsets};
 
-use super::book::{Book, Overrun, Place, remember, remember_all, take_topics};
-use super::decide::Targets;
+use super::book::{Book, Overrun, Place, remember, remember_all, take, take_topics};
+use super::decide::{Targets, lower_to_forks};
 use super::{Brought, level_6};
 use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL};
 use crate::{Error, GroupKind, Result, Site, SourceCluster as _};
@@ -33,11 +33,13 @@ pub(super) struct Outcome {
     pub(super) failed: BTreeMap<String, (TopicOffsets, Error)>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Debug)]
 pub(super) enum Written {
     Stored,
-    /// The group has members that the rule waits for, or is of another kind.
+    /// The group has members that the rule waits for.
     Refused,
+    /// Only an operator can remove the obstacle, such as a group of another kind.
+    Impossible(Error),
 }
 
 impl Outcome {
@@ -164,10 +166,24 @@ impl Carrier {
         due
     }
 
-    pub(super) fn owe(&mut self, outcome: Outcome) {
+    /// The positions that cannot be written now become debts, in place of their groups' earlier ones.
+    pub(super) async fn carry_or_owe(
+        &mut self,
+        site: &impl Site,
+        source: &GroupOffsets,
+        targets: &Targets,
+    ) -> Option<String> {
+        take(&mut self.book.owed, &|place| {
+            source.contains_key(place.group) && targets.topics.contains_key(place.topic)
+        });
+        let due = self.due(source, targets, site.now());
+        let outcome = self.carry(site, due, targets).await;
+
+        let failure = outcome.failure();
         for (group, (offsets, _)) in outcome.failed {
             remember(&mut self.book.owed, &group, offsets);
         }
+        failure
     }
 
     pub(super) async fn pay_debts(&mut self, site: &impl Site) -> Outcome {
@@ -177,6 +193,7 @@ impl Carrier {
             let is_mirror = image.topic(place.topic).is_some_and(|topic| topic.mirror.is_some());
             if is_mirror && image.level >= ClusterLevel::SAFEGUARDS { ResetRule::Following } else { ResetRule::Raising }
         };
+        self.book.owed.values_mut().for_each(|offsets| lower_to_forks(&image, offsets));
         let mut outcome = failures(write_all(site, self.kind, self.book.owed.clone(), &rule_of).await);
         self.book.owed.retain(|group, _| outcome.failed.contains_key(group));
 
@@ -203,6 +220,7 @@ impl Carrier {
         match write(site, self.kind, group, ResetRule::Fencing, &offsets).await? {
             Written::Stored => Ok(()),
             Written::Refused => Err(Error::Unavailable("it may have read removed records, and has members".to_owned())),
+            Written::Impossible(error) => Err(error),
         }
     }
 }
@@ -234,8 +252,12 @@ async fn write_all(
     let write_group = async |group: &str, wanted: &TopicOffsets| {
         let mut refused = TopicOffsets::new();
         for (rule, offsets) in by_rule(group, wanted, rule_of) {
-            if write(site, kind, group, rule, &offsets).await? == Written::Refused {
-                offsets.into_iter().for_each(|(topic, offsets)| refused.entry(topic).or_default().extend(offsets));
+            match write(site, kind, group, rule, &offsets).await? {
+                Written::Stored => {}
+                Written::Refused => {
+                    offsets.into_iter().for_each(|(topic, offsets)| refused.entry(topic).or_default().extend(offsets));
+                }
+                Written::Impossible(error) => return Err(error),
             }
         }
         Ok(refused)
@@ -304,7 +326,8 @@ pub(super) async fn write(
     let reset = GroupReset { rule, ..GroupReset::new(&image, group, kind == GroupKind::Share, offsets) };
     match site.reset_group(reset).await {
         Ok(()) => Ok(Written::Stored),
-        Err(Error::Invalid(_)) => Ok(Written::Refused),
+        Err(Error::HasMembers) => Ok(Written::Refused),
+        Err(error @ Error::Invalid(_)) => Ok(Written::Impossible(error)),
         Err(error) => Err(error),
     }
 }

@@ -10,6 +10,7 @@ use thalweg_service::cluster::{ResetRule, TopicOffsets};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
+use super::Read;
 use crate::life::is_other_topic;
 use crate::status::View;
 
@@ -179,6 +180,16 @@ impl Targets {
         self.topics.get(topic).is_some_and(Target::is_original)
     }
 
+    /// Whether a promoted topic cannot take one of these positions yet, because its shared end is unknown.
+    pub(super) fn withholds_any_of(&self, read: &Read) -> bool {
+        let mut topics = read.consumers.values().chain(read.shares.values()).flatten();
+        topics.any(|(topic, offsets)| {
+            let target = self.names.get(topic).and_then(|name| self.topics.get(name));
+            let Some(target) = target.filter(|target| target.is_promoted) else { return false };
+            target.ends.iter().zip(0..).any(|(end, index)| end.is_none() && offsets.contains_key(&index))
+        })
+    }
+
     pub(super) fn wanted_by_all(&self, source: &GroupOffsets) -> GroupOffsets {
         source.iter().map(|(group, offsets)| (group.clone(), self.wanted(offsets))).collect()
     }
@@ -221,6 +232,18 @@ fn shared_ends(topic: &Topic) -> Vec<Option<i64>> {
         Some(copied.end.offset.min(fork))
     });
     ends.collect()
+}
+
+/// Lowers positions that were the source's at a switch to the forks since then.
+pub(super) fn lower_to_forks(image: &ClusterImage, offsets: &mut TopicOffsets) {
+    for (name, positions) in offsets {
+        let Some(topic) = image.topic(name).filter(|topic| topic.active_mirror().is_none()) else { continue };
+        for (end, index) in shared_ends(topic).into_iter().zip(0..) {
+            if let Some((position, end)) = positions.get_mut(&index).zip(end) {
+                position.offset = position.offset.min(end);
+            }
+        }
+    }
 }
 
 /// In active-active, the topics of this cluster that the source mirrors, by the names that they have there.

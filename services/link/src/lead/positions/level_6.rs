@@ -81,7 +81,9 @@ pub(in crate::lead) async fn lower(site: &impl Site, image: &ClusterImage, ends:
             let lowered = lowered(image, kind, &offsets, ends);
             match write(site, kind, &group, ResetRule::Fencing, &lowered).await {
                 Ok(Written::Stored) => {}
-                Ok(Written::Refused) => readers.extend(lowered.into_keys().map(|topic| (topic, group.clone()))),
+                Ok(Written::Refused | Written::Impossible(_)) => {
+                    readers.extend(lowered.into_keys().map(|topic| (topic, group.clone())))
+                }
                 Err(error) => gap = Some(error.to_string()),
             }
         }

@@ -4,6 +4,7 @@
 mod book;
 mod brought;
 mod carrier;
+mod debts;
 mod decide;
 mod echoes;
 mod leftovers;
@@ -27,6 +28,7 @@ use thalweg_service::cut::Covers;
 use self::book::{Book, remember_all, take_topics};
 pub(crate) use self::brought::{Brought, withhold};
 use self::carrier::{Carrier, Outcome};
+pub(crate) use self::debts::{add_stored_debts, stored_debts};
 use self::decide::{Pairing, Targets};
 use self::echoes::Echoes;
 pub(crate) use self::echoes::add_copied;
@@ -66,6 +68,8 @@ pub(super) struct Positions {
     /// The coordinators record the positions' writers, as they do from cluster level 7 on.
     has_writers: bool,
     brought: Brought,
+    /// The failure of a promotion's last read, until a later round has carried all groups.
+    unread: Option<String>,
 }
 
 /// By the name of the topic in this cluster.
@@ -80,6 +84,8 @@ struct Books {
     pairings: Pairings,
     #[serde(default, skip_serializing_if = "Brought::is_empty")]
     brought: Brought,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    unread: Option<String>,
 }
 
 impl Read {
@@ -191,8 +197,7 @@ async fn round<S: Site>(
     echoes: &mut Echoes,
     shared: &mut SharedEnds,
 ) -> Result<()> {
-    let debts = lead.standby.lock().await.positions.pay_debts(lead).await;
-    lead.note(Problem::RewoundGroups, debts);
+    lead.standby.lock().await.positions.pay_debts(lead).await;
 
     let has_served = || {
         let roles = lead.roles.borrow();
@@ -235,6 +240,10 @@ async fn round<S: Site>(
     }
 
     let outcome = positions.carry(lead, &committed.consumers, &committed.shares, &targets).await;
+    let is_whole = read.failure.is_none() && outcome.failed.is_empty() && !targets.withholds_any_of(&read);
+    if is_whole && !lead.has_mirror(|stage| stage == Stage::Sealed) {
+        positions.unread = None;
+    }
     positions.save(lead).await?;
     outcome.failure().map_or(Ok(()), |failure| Err(Error::Unavailable(failure)))
 }
@@ -254,9 +263,10 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
     let mut targets = Targets::default();
     targets.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
 
-    let outcome = positions.carry(lead, &read.consumers, &read.shares, &targets.remembered()).await;
+    positions.unread.clone_from(&read.failure);
+    let owed = positions.carry_or_owe(lead, &read.consumers, &read.shares, &targets.remembered()).await;
     let saved = loaded.and(positions.save(lead).await);
-    Ok(read.failure.or(outcome.failure()).or(saved.and(removed).err().map(|error| error.to_string())))
+    Ok(read.failure.or(owed).or(saved.and(removed).err().map(|error| error.to_string())))
 }
 
 impl Default for Positions {
@@ -268,6 +278,7 @@ impl Default for Positions {
             pairings: Pairings::new(),
             renewal_due: BTreeMap::new(),
             brought: Brought::default(),
+            unread: None,
             has_writers: false,
         }
     }
@@ -302,14 +313,13 @@ impl Positions {
         targets.add_mirrors(view, Some(&Covers::new(cut, &view.link)), &|stage| stage == Stage::Abandoned);
         targets.drop_later_copies(view, cut);
 
-        for (carrier, source) in [(&mut self.consumers, &cut.groups), (&mut self.shares, &cut.shares)] {
-            carrier.forget_written();
-            let due = carrier.due(source, &targets, lead.site.now());
-            let outcome = carrier.carry(&lead.site, due, &targets).await;
-            carrier.owe(outcome);
+        self.consumers.forget_written();
+        self.shares.forget_written();
+        self.carry_or_owe(lead, &cut.groups, &cut.shares, &targets).await;
+
+        if let Err(error) = self.save(lead).await {
+            lead.tell(Problem::OwedOffsets, Some(error.to_string()));
         }
-        lead.tell(Problem::CutOffsets, None);
-        lead.note(Problem::RewoundGroups, self.save(lead).await);
     }
 
     /// A mirror that is copied again has none of the positions that the link remembers.
@@ -399,21 +409,6 @@ impl Positions {
         all
     }
 
-    async fn pay_debts<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
-        self.load(lead).await?;
-        let image = lead.site.image();
-        self.pairings.retain(|topic, _| image.topic(topic).is_some());
-        self.renewal_due.retain(|topic, _| image.topic(topic).is_some());
-
-        let mut failed = BTreeMap::new();
-        for carrier in [&mut self.consumers, &mut self.shares] {
-            carrier.book.prune(&image, lead.has_prefix());
-            failed.extend(carrier.pay_debts(&lead.site).await.failed);
-        }
-        self.save(lead).await?;
-        Outcome { failed }.failure().map_or(Ok(()), |failure| Err(Error::Unavailable(failure)))
-    }
-
     async fn load<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
         if self.stored.is_none() {
             let books: Books = Record::Positions.load(&lead.site, lead.link.id).await?.unwrap_or_default();
@@ -421,6 +416,7 @@ impl Positions {
             self.shares.book.add_earlier(books.shares.clone());
             self.pairings.clone_from(&books.pairings);
             self.brought.extend(books.brought.clone());
+            self.unread.clone_from(&books.unread);
             self.stored = Some(books);
         }
         Ok(())
@@ -432,6 +428,7 @@ impl Positions {
                 && stored.shares == self.shares.book
                 && stored.pairings == self.pairings
                 && stored.brought == self.brought
+                && stored.unread == self.unread
         };
         if is_unchanged(self.stored.as_ref().unwrap_or(&Books::default())) {
             return Ok(());
@@ -443,6 +440,7 @@ impl Positions {
             shares: self.shares.book.clone(),
             pairings: self.pairings.clone(),
             brought: self.brought.clone(),
+            unread: self.unread.clone(),
         };
         Record::Positions.store(&lead.site, lead.link.id, &books).await?;
         self.stored = Some(books);

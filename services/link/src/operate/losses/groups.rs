@@ -2,10 +2,12 @@
 
 use thalweg_messages::link::Problem;
 use thalweg_messages::loss::{Loss, LossKind};
+use thalweg_model::metadata::Link;
 
 use crate::lead::positions;
+use crate::limits::WATCH_INTERVAL;
 use crate::status::View;
-use crate::{GroupKind, Resource, SourceCluster};
+use crate::{GroupKind, Resource, Result, Site, SourceCluster};
 
 /// The source's groups whose offsets or settings a promotion of these topics cannot copy.
 ///
@@ -36,6 +38,28 @@ pub(in crate::operate) async fn unreadable(source: &impl SourceCluster, view: &V
     }
     losses.extend(undescribed(source, &readers).await);
     losses
+}
+
+/// The groups whose offsets this cluster's coordinators do not take. A write can also fail for a moment, so a second
+/// look follows a few rounds later.
+pub(in crate::operate) async fn unwritable(site: &impl Site, view: &View) -> Option<Loss> {
+    const KINDS: [Problem; 2] = [Problem::GroupOffsets, Problem::CutOffsets];
+    let problem_of = |view: &View| view.status.problems.iter().find(|line| Problem::is_among(line, &KINDS)).cloned();
+    problem_of(view)?;
+
+    site.sleep(WATCH_INTERVAL).await;
+    let problem = problem_of(&View::observe(site, &view.link).await)?;
+    Some(Loss::new(
+        LossKind::MissingOffsets,
+        "this cluster's groups",
+        format!("some offsets are not copied: {problem}"),
+    ))
+}
+
+/// The offsets that an earlier switch has yet to set, for a command after which the link no longer would.
+pub(in crate::operate) async fn owed(site: &impl Site, link: &Link) -> Result<Option<Loss>> {
+    let debts = positions::stored_debts(site, link).await?;
+    Ok(debts.map(|debts| Loss::new(LossKind::MissingOffsets, Problem::OwedOffsets.title(), debts)))
 }
 
 /// Only a share group's settings decide which records it gets.

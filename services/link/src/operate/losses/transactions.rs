@@ -41,9 +41,11 @@ pub(in crate::operate) async fn lasting(
     site.sleep(GRACE).await;
     let after = oldest(&inspect(source, view, mirrors, &BTreeMap::new(), false).await?);
 
+    // Without a fence, its producer is not stopped.
+    let fate = if view.link.is_thalweg { "" } else { " here, although the source can still commit it" };
     let loss = |open: &Oldest| {
         let detail = format!(
-            "the transaction that is open in partition {} from offset {} on would be aborted, and Flink may have \
+            "the transaction that is open in partition {} from offset {} on would be aborted{fate}, and Flink may have \
              prepared it; stop such a job with a savepoint first (`thalweg txn list` at the source shows the ids)",
             open.partition, open.first_offset
         );

@@ -118,7 +118,9 @@ impl<S: Site> Lead<S> {
         let attempts = stream::iter(resets(point, ids)).map(async |reset| {
             match self.shared.site.reset_group(reset.clone()).await {
                 Ok(()) => Ok((reset, None)),
-                Err(cluster::Error::Invalid(why)) => Ok((reset, Some(why))),
+                Err(why @ (cluster::Error::Invalid(_) | cluster::Error::HasMembers)) => {
+                    Ok((reset, Some(why.to_string())))
+                }
                 Err(error) => Err(Error::from(error)),
             }
         });

@@ -1,6 +1,7 @@
 //! The operator's choice of a command.
 
 use thalweg_messages::link::{Alteration, Follow, LinkRequest, LinkState, Switch, SwitchKind};
+use thalweg_messages::loss::Consent;
 
 use super::{SIDE_TOPICS, expression};
 use crate::links::sites::Sites;
@@ -72,7 +73,7 @@ fn request(run: &mut Run, site: usize, verb: Verb) -> LinkRequest {
     match verb {
         Create => creation(other, &expression()),
         Alter => alteration(run),
-        Delete => LinkRequest::Delete { name, with_mirrors: run.random.one_in(3) },
+        Delete => LinkRequest::Delete { name, with_mirrors: run.random.one_in(3), accept: Consent::default() },
         Promote => switching(SwitchKind::Promotion { quiet_ms: run.random.below(2) * 2000 }),
         Cancel => LinkRequest::Cancel { name },
         FailOver => switching(SwitchKind::Failover {

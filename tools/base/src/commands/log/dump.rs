@@ -218,6 +218,8 @@ impl BatchPrinter {
 
     pub fn end_segment(&mut self, file: &Path) {
         if self.pending.iter().any(|byte| *byte != 0) {
+            // Intact batches may follow a damaged header.
+            self.damaged += 1;
             let rest_bytes = self.pending.len();
             crate::progress::note(format!("warning: the last {rest_bytes} B of {} are no whole batch", file.display()));
         }

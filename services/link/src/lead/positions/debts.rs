@@ -1,0 +1,107 @@
+//! The positions that a switch could not set. The link stores them, shows them in its status, and sets them later.
+
+use thalweg_messages::link::{GroupOffsets, LinkStatus, Problem, Stage};
+use thalweg_model::metadata::{ClusterImage, Link};
+use thalweg_service::tasks::unless;
+
+use super::book::Book;
+use super::decide::Targets;
+use super::{Books, Positions};
+use crate::lead::Lead;
+use crate::{Record, Result, Site};
+use thalweg_service::cut::NODE_ANSWER_TIME_MAX;
+
+/// The status names this many groups.
+const NAMED_MAX: usize = 20;
+
+/// Describes the debts in the link's record. `None` without any.
+pub(crate) async fn stored_debts(site: &impl Site, link: &Link) -> Result<Option<String>> {
+    if !may_have_debts(&site.image(), link) {
+        return Ok(None);
+    }
+    let books: Books = Record::Positions.load(site, link.id).await?.unwrap_or_default();
+    Ok(describe([&books.consumers, &books.shares], books.unread.as_deref()))
+}
+
+/// Operators wait for the debts' line to go, so it must not go with the link's leader.
+pub(crate) async fn add_stored_debts(site: &impl Site, link: &Link, status: &mut LinkStatus) {
+    if status.problems.iter().any(|line| Problem::is_among(line, &[Problem::OwedOffsets])) {
+        return;
+    }
+
+    let debts = match unless(site.sleep(NODE_ANSWER_TIME_MAX), stored_debts(site, link)).await {
+        Some(Ok(debts)) => debts,
+        Some(Err(error)) => Some(format!("unknown, because their record cannot be read: {error}")),
+        None => Some("unknown, because their record cannot be read in time".to_owned()),
+    };
+    status.problems.extend(debts.map(|debts| Problem::OwedOffsets.line(&debts)));
+}
+
+fn may_have_debts(image: &ClusterImage, link: &Link) -> bool {
+    image.mirrors(&link.spec.name).any(|(_, mirror)| matches!(mirror.stage, Stage::Sealed | Stage::Promoted))
+}
+
+fn describe(books: [&Book; 2], unread: Option<&str>) -> Option<String> {
+    let groups: Vec<&String> = books.iter().flat_map(|book| book.owed.keys()).collect();
+    let mut parts: Vec<String> = groups.iter().take(NAMED_MAX).map(|group| format!("group `{group:.100}`")).collect();
+    if groups.len() > NAMED_MAX {
+        parts.push(format!("{} further groups", groups.len() - NAMED_MAX));
+    }
+    parts.extend(unread.map(|failure| format!("the groups that the source has not given ({failure})")));
+
+    (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+impl Positions {
+    /// The last writes of a switch. Returns the first failure.
+    pub(super) async fn carry_or_owe<S: Site>(
+        &mut self,
+        lead: &Lead<S>,
+        consumers: &GroupOffsets,
+        shares: &GroupOffsets,
+        targets: &Targets,
+    ) -> Option<String> {
+        self.note_level(lead.site.image().level);
+        let of_consumers = self.consumers.carry_or_owe(&lead.site, consumers, targets).await;
+        let of_shares = self.shares.carry_or_owe(&lead.site, shares, targets).await;
+
+        let failure = of_consumers.or(of_shares);
+        lead.tell(Problem::CutOffsets, None);
+        self.tell_debts(lead, failure.clone());
+        failure
+    }
+
+    pub(super) async fn pay_debts<S: Site>(&mut self, lead: &Lead<S>) {
+        let failure = self.try_to_pay(lead).await.unwrap_or_else(|error| Some(error.to_string()));
+        self.tell_debts(lead, failure);
+    }
+
+    /// Returns the first group's failure.
+    async fn try_to_pay<S: Site>(&mut self, lead: &Lead<S>) -> Result<Option<String>> {
+        if self.stored.is_none() {
+            self.load(lead).await?;
+            self.tell_debts(lead, None);
+        }
+
+        let image = lead.site.image();
+        self.pairings.retain(|topic, _| image.topic(topic).is_some());
+        self.renewal_due.retain(|topic, _| image.topic(topic).is_some());
+        if !may_have_debts(&image, &lead.link) {
+            self.unread = None;
+        }
+
+        let mut failure = None;
+        for carrier in [&mut self.consumers, &mut self.shares] {
+            carrier.book.prune(&image, lead.has_prefix());
+            failure = failure.or(carrier.pay_debts(&lead.site).await.failure());
+        }
+        self.save(lead).await?;
+        Ok(failure)
+    }
+
+    fn tell_debts<S: Site>(&self, lead: &Lead<S>, failure: Option<String>) {
+        let debts = describe([&self.consumers.book, &self.shares.book], self.unread.as_deref());
+        let parts: Vec<String> = debts.into_iter().chain(failure).collect();
+        lead.tell(Problem::OwedOffsets, (!parts.is_empty()).then(|| parts.join("; ")));
+    }
+}
