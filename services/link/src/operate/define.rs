@@ -157,7 +157,7 @@ pub(super) async fn delete(site: &impl Site, name: &str, with_mirrors: bool, acc
         )));
     }
 
-    let losses: Losses = groups::owed(site, &view.link).await?.into_iter().collect();
+    let losses: Losses = groups::owed(site, &view.link).await.into_iter().collect();
     losses.check(accept).map_err(Refusal::Losses)?;
 
     // The source would otherwise keep its fence, and no site would take writes.

@@ -62,7 +62,7 @@ pub(super) async fn fail_back(
     }
 
     let mut losses = live_sources(&image, &link, roles.as_ref());
-    losses.extend(groups::owed(site, &link).await?);
+    losses.extend(groups::owed(site, &link).await);
     if !is_dry {
         losses.check(&accept).map_err(Refusal::Losses)?;
     }

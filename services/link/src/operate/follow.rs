@@ -117,7 +117,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let mut findings = find_losses(site, &image, &plan, losses, has_other_writable(&image, &names)).await;
     if !is_same_source {
         findings.others.extend(forgotten_fences(&image, &request.name, &names));
-        findings.others.extend(groups::owed(site, &before).await?);
+        findings.others.extend(groups::owed(site, &before).await);
     }
     plan.losses = findings.all();
     if request.is_dry {

@@ -1,11 +1,11 @@
 //! The positions that a switch could not set. The link stores them, shows them in its status, and sets them later.
 
 use thalweg_messages::link::{GroupOffsets, LinkStatus, Problem, Stage};
-use thalweg_model::metadata::{ClusterImage, Link};
+use thalweg_model::metadata::Link;
 use thalweg_service::tasks::unless;
 
 use super::book::Book;
-use super::decide::Targets;
+use super::decide::{Targets, promoted};
 use super::{Books, Positions};
 use crate::lead::Lead;
 use crate::{Record, Result, Site};
@@ -14,31 +14,25 @@ use thalweg_service::cut::NODE_ANSWER_TIME_MAX;
 /// The status names this many groups.
 const NAMED_MAX: usize = 20;
 
-/// Describes the debts in the link's record. `None` without any.
-pub(crate) async fn stored_debts(site: &impl Site, link: &Link) -> Result<Option<String>> {
-    if !may_have_debts(&site.image(), link) {
-        return Ok(None);
+/// Describes the debts in the link's record, or the reason that they are unknown. `None` without any.
+pub(crate) async fn stored_debts(site: &impl Site, link: &Link) -> Option<String> {
+    let has_switched = |stage| matches!(stage, Stage::Sealed | Stage::Promoted);
+    if !site.image().mirrors(&link.spec.name).any(|(_, mirror)| has_switched(mirror.stage)) {
+        return None;
     }
-    let books: Books = Record::Positions.load(site, link.id).await?.unwrap_or_default();
-    Ok(describe([&books.consumers, &books.shares], books.unread.as_deref()))
+
+    match unless(site.sleep(NODE_ANSWER_TIME_MAX), Record::Positions.load::<Books>(site, link.id)).await {
+        Some(Ok(books)) => books.and_then(|books| describe([&books.consumers, &books.shares], books.unread.as_deref())),
+        Some(Err(error)) => Some(format!("unknown, because their record cannot be read: {error}")),
+        None => Some("unknown, because their record cannot be read in time".to_owned()),
+    }
 }
 
 /// Operators wait for the debts' line to go, so it must not go with the link's leader.
 pub(crate) async fn add_stored_debts(site: &impl Site, link: &Link, status: &mut LinkStatus) {
-    if status.problems.iter().any(|line| Problem::is_among(line, &[Problem::OwedOffsets])) {
-        return;
+    if !status.problems.iter().any(|line| Problem::is_among(line, &[Problem::OwedOffsets])) {
+        status.problems.extend(stored_debts(site, link).await.map(|debts| Problem::OwedOffsets.line(&debts)));
     }
-
-    let debts = match unless(site.sleep(NODE_ANSWER_TIME_MAX), stored_debts(site, link)).await {
-        Some(Ok(debts)) => debts,
-        Some(Err(error)) => Some(format!("unknown, because their record cannot be read: {error}")),
-        None => Some("unknown, because their record cannot be read in time".to_owned()),
-    };
-    status.problems.extend(debts.map(|debts| Problem::OwedOffsets.line(&debts)));
-}
-
-fn may_have_debts(image: &ClusterImage, link: &Link) -> bool {
-    image.mirrors(&link.spec.name).any(|(_, mirror)| matches!(mirror.stage, Stage::Sealed | Stage::Promoted))
 }
 
 fn describe(books: [&Book; 2], unread: Option<&str>) -> Option<String> {
@@ -86,7 +80,10 @@ impl Positions {
         let image = lead.site.image();
         self.pairings.retain(|topic, _| image.topic(topic).is_some());
         self.renewal_due.retain(|topic, _| image.topic(topic).is_some());
-        if !may_have_debts(&image, &lead.link) {
+
+        // After a failover or a failback, the source's groups are read no more.
+        let has_promoted = lead.current().is_some_and(|link| promoted(&image, &link).next().is_some());
+        if !has_promoted && !lead.has_mirror(|stage| stage == Stage::Sealed) {
             self.unread = None;
         }
 

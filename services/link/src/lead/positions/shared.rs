@@ -81,6 +81,11 @@ impl SharedEnds {
         }
     }
 
+    /// False while a promoted partition waits for its positions, as when its source has no leader.
+    pub(super) fn has_compared_all(&self, view: &View, topics: &[metadata::Topic]) -> bool {
+        promoted(view, topics).iter().all(|partition| self.comparison_of(partition).is_some())
+    }
+
     fn comparison_of(&self, partition: &Promoted<'_>) -> Option<&Comparison> {
         self.0.get(&partition.key).filter(|known| known.source_epoch == partition.source_epoch)
     }

@@ -7,7 +7,7 @@ use thalweg_model::metadata::Link;
 use crate::lead::positions;
 use crate::limits::WATCH_INTERVAL;
 use crate::status::View;
-use crate::{GroupKind, Resource, Result, Site, SourceCluster};
+use crate::{GroupKind, Resource, Site, SourceCluster};
 
 /// The source's groups whose offsets or settings a promotion of these topics cannot copy.
 ///
@@ -57,9 +57,9 @@ pub(in crate::operate) async fn unwritable(site: &impl Site, view: &View) -> Opt
 }
 
 /// The offsets that an earlier switch has yet to set, for a command after which the link no longer would.
-pub(in crate::operate) async fn owed(site: &impl Site, link: &Link) -> Result<Option<Loss>> {
+pub(in crate::operate) async fn owed(site: &impl Site, link: &Link) -> Option<Loss> {
     let debts = positions::stored_debts(site, link).await?;
-    Ok(debts.map(|debts| Loss::new(LossKind::MissingOffsets, Problem::OwedOffsets.title(), debts)))
+    Some(Loss::new(LossKind::MissingOffsets, Problem::OwedOffsets.title(), debts))
 }
 
 /// Only a share group's settings decide which records it gets.
