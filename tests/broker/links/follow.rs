@@ -214,6 +214,7 @@ fn the_positions_of_many_groups_share_their_requests() {
     });
     west.mirror(&east);
     west.await_equal(&east, "orders", 0);
+    eventually(|| west.try_run("link promote east --dry-run"));
 
     // The link's own requests go on meanwhile, so the cheapest of several plans counts.
     let requests_of_a_plan = |_| {

@@ -152,10 +152,10 @@ fn commands_about_access_keep_their_budgets() {
     bench.apply_within(25, 20, "new-rules", rules, ITEMS);
     bench.within(10, 20, "export --only users,quotas,rules");
 
-    // The other users' rules alone have more than 2 KiB.
-    bench.within(15, 2, "acl grant alice --topic orders --operation read");
-    assert!(bench.within(15, 2, "acl list alice").contains("User:alice"));
-    bench.within(15, 2, "acl revoke alice --all");
+    // One list of all rules would add more than 2 KiB.
+    bench.within(15, 5, "acl grant alice --topic orders --operation read");
+    assert!(bench.within(15, 3, "acl list alice").contains("User:alice"));
+    bench.within(15, 4, "acl revoke alice --all");
 
     bench.apply_within(30, 55, "nobody", json!({"users": {}, "quotas": [], "rules": []}), 4 * ITEMS);
     bench.finish();

@@ -5,7 +5,7 @@ use thalweg_messages::loss::{Loss, LossKind};
 use thalweg_model::metadata::Link;
 
 use crate::lead::positions;
-use crate::limits::WATCH_INTERVAL;
+use crate::limits::{OFFSETS_INTERVAL, SWITCH_PATIENCE};
 use crate::status::View;
 use crate::{GroupKind, Resource, Site, SourceCluster};
 
@@ -40,20 +40,20 @@ pub(in crate::operate) async fn unreadable(source: &impl SourceCluster, view: &V
     losses
 }
 
-/// The groups whose offsets this cluster's coordinators do not take. A write can also fail for a moment, so a second
-/// look follows a few rounds later.
+/// The groups whose offsets this cluster's coordinators do not take. Those get some time, as for an election.
 pub(in crate::operate) async fn unwritable(site: &impl Site, view: &View) -> Option<Loss> {
     const KINDS: [Problem; 2] = [Problem::GroupOffsets, Problem::CutOffsets];
     let problem_of = |view: &View| view.status.problems.iter().find(|line| Problem::is_among(line, &KINDS)).cloned();
-    problem_of(view)?;
 
-    site.sleep(WATCH_INTERVAL).await;
-    let problem = problem_of(&View::observe(site, &view.link).await)?;
-    Some(Loss::new(
-        LossKind::MissingOffsets,
-        "this cluster's groups",
-        format!("some offsets are not copied: {problem}"),
-    ))
+    let mut problem = problem_of(view)?;
+    let deadline = site.now() + SWITCH_PATIENCE;
+    while site.now() < deadline {
+        site.sleep(OFFSETS_INTERVAL).await;
+        problem = problem_of(&View::observe(site, &view.link).await)?;
+    }
+
+    let detail = format!("some offsets are not copied: {problem}");
+    Some(Loss::new(LossKind::MissingOffsets, "this cluster's groups", detail))
 }
 
 /// The offsets that an earlier switch has yet to set, for a command after which the link no longer would.
