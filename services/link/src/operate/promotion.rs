@@ -49,7 +49,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
             findings.others.extend(retention::of_mirror(site, seen, &described).await);
         }
         findings.others.extend(groups::unreadable(&source, view, &names).await);
-        findings.others.extend(groups::unwritable(site, view).await);
+        findings.others.extend(groups::unwritable(site, view, &request.accept).await);
         findings.others.extend(transactions::lasting(site, &source, view, &moving, &inspection).await?);
         findings.others.extend(rules::unenforced(site, &source, link).await);
         plan.notes.extend(switching.moved_groups(site).await.conflicts_with(&source, link).await);
@@ -71,6 +71,11 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
     }
 
     missing.create(site, link).await?;
+
+    // The checks can take seconds.
+    if find(&site.image(), &link.spec.name)?.state != link.state {
+        return Err(Error::Unavailable("another switch has come first, so nothing was promoted".to_owned()));
+    }
 
     // A transaction can open between the check above and the fence.
     let may_abort = request.accept.accepts(LossKind::OpenTransactions);

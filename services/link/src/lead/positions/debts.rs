@@ -1,11 +1,11 @@
 //! The positions that a switch could not set. The link stores them, shows them in its status, and sets them later.
 
-use thalweg_messages::link::{GroupOffsets, LinkStatus, Problem, Stage};
-use thalweg_model::metadata::Link;
+use thalweg_messages::link::{GroupOffsets, LinkState, LinkStatus, Problem, Stage};
+use thalweg_model::metadata::{ClusterImage, Link};
 use thalweg_service::tasks::unless;
 
 use super::book::Book;
-use super::decide::{Targets, promoted};
+use super::decide::Targets;
 use super::{Books, Positions};
 use crate::lead::Lead;
 use crate::{Record, Result, Site};
@@ -33,6 +33,15 @@ pub(crate) async fn add_stored_debts(site: &impl Site, link: &Link, status: &mut
     if !status.problems.iter().any(|line| Problem::is_among(line, &[Problem::OwedOffsets])) {
         status.problems.extend(stored_debts(site, link).await.map(|debts| Problem::OwedOffsets.line(&debts)));
     }
+}
+
+/// Whether a promotion's topics still lack what its source has not given. A failback needs consent to give that up.
+fn awaits_groups(image: &ClusterImage, link: &Link) -> bool {
+    let mut mirrors = image.mirrors(&link.spec.name);
+    let has_promoted = mirrors.any(|(topic, mirror)| {
+        mirror.stage == Stage::Sealed || mirror.stage == Stage::Promoted && !topic.succession.has_failed_over
+    });
+    has_promoted && link.state != LinkState::Turned
 }
 
 fn describe(books: [&Book; 2], unread: Option<&str>) -> Option<String> {
@@ -81,9 +90,7 @@ impl Positions {
         self.pairings.retain(|topic, _| image.topic(topic).is_some());
         self.renewal_due.retain(|topic, _| image.topic(topic).is_some());
 
-        // After a failover or a failback, the source's groups are read no more.
-        let has_promoted = lead.current().is_some_and(|link| promoted(&image, &link).next().is_some());
-        if !has_promoted && !lead.has_mirror(|stage| stage == Stage::Sealed) {
+        if !lead.current().is_some_and(|link| awaits_groups(&image, &link)) {
             self.unread = None;
         }
 

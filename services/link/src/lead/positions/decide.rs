@@ -10,6 +10,7 @@ use thalweg_service::cluster::{ResetRule, TopicOffsets};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
+use super::Read;
 use crate::life::is_other_topic;
 use crate::status::View;
 
@@ -177,6 +178,16 @@ impl Targets {
 
     pub(super) fn is_original(&self, topic: &str) -> bool {
         self.topics.get(topic).is_some_and(Target::is_original)
+    }
+
+    /// Whether a promoted topic cannot take one of these positions, because its shared end is unknown.
+    pub(super) fn withholds_any_of(&self, read: &Read) -> bool {
+        let mut topics = read.consumers.values().chain(read.shares.values()).flatten();
+        topics.any(|(topic, offsets)| {
+            let target = self.names.get(topic).and_then(|name| self.topics.get(name));
+            let Some(target) = target.filter(|target| target.is_promoted) else { return false };
+            target.ends.iter().zip(0..).any(|(end, index)| end.is_none() && offsets.contains_key(&index))
+        })
     }
 
     pub(super) fn wanted_by_all(&self, source: &GroupOffsets) -> GroupOffsets {

@@ -240,8 +240,7 @@ async fn round<S: Site>(
     }
 
     let outcome = positions.carry(lead, &committed.consumers, &committed.shares, &targets).await;
-    let is_whole =
-        read.failure.is_none() && outcome.failed.is_empty() && shared.has_compared_all(&view, &source_topics);
+    let is_whole = read.failure.is_none() && outcome.failed.is_empty() && !targets.withholds_any_of(&read);
     if is_whole && !lead.has_mirror(|stage| stage == Stage::Sealed) {
         positions.unread = None;
     }

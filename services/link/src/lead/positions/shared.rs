@@ -64,7 +64,10 @@ impl SharedEnds {
             let (_, index) = partition.key;
             let (own, other) = ours.log(partition.name, index).zip(theirs.log(partition.source_name, index))?;
             let end = fork::find(&own, &other, Some(partition.copied_end)).await.ok()?;
-            let end = (end > other.extent.start || end == KafkaOffset::ZERO).then_some(end);
+
+            // Retention may have emptied a source that has taken no record since the promotion.
+            let is_unchanged = end == partition.copied_end && end == other.extent.end;
+            let end = (end > other.extent.start || end == KafkaOffset::ZERO || is_unchanged).then_some(end);
             Some((partition.key, Comparison { source_epoch: Some(other.extent.epoch.0), end }))
         };
         let found: Vec<_> = stream::iter(&due).map(compare).buffer_unordered(COMPARISONS_IN_FLIGHT_MAX).collect().await;
@@ -79,11 +82,6 @@ impl SharedEnds {
             let end = self.comparison_of(&partition).and_then(|known| known.end);
             targets.lower_end(partition.name, index, end.map(|end| end.0));
         }
-    }
-
-    /// False while a promoted partition waits for its positions, as when its source has no leader.
-    pub(super) fn has_compared_all(&self, view: &View, topics: &[metadata::Topic]) -> bool {
-        promoted(view, topics).iter().all(|partition| self.comparison_of(partition).is_some())
     }
 
     fn comparison_of(&self, partition: &Promoted<'_>) -> Option<&Comparison> {

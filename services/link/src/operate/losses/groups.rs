@@ -1,7 +1,7 @@
 //! The groups that a switch would leave without their offsets.
 
 use thalweg_messages::link::Problem;
-use thalweg_messages::loss::{Loss, LossKind};
+use thalweg_messages::loss::{Consent, Loss, LossKind};
 use thalweg_model::metadata::Link;
 
 use crate::lead::positions;
@@ -40,14 +40,14 @@ pub(in crate::operate) async fn unreadable(source: &impl SourceCluster, view: &V
     losses
 }
 
-/// The groups whose offsets this cluster's coordinators do not take. Those get some time, as for an election.
-pub(in crate::operate) async fn unwritable(site: &impl Site, view: &View) -> Option<Loss> {
+/// The groups whose offsets this cluster's coordinators do not take. Before a refusal, those get time for an election.
+pub(in crate::operate) async fn unwritable(site: &impl Site, view: &View, consent: &Consent) -> Option<Loss> {
     const KINDS: [Problem; 2] = [Problem::GroupOffsets, Problem::CutOffsets];
     let problem_of = |view: &View| view.status.problems.iter().find(|line| Problem::is_among(line, &KINDS)).cloned();
 
     let mut problem = problem_of(view)?;
     let deadline = site.now() + SWITCH_PATIENCE;
-    while site.now() < deadline {
+    while site.now() < deadline && !consent.accepts(LossKind::MissingOffsets) {
         site.sleep(OFFSETS_INTERVAL).await;
         problem = problem_of(&View::observe(site, &view.link).await)?;
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_protocol::records::{BatchHeader, RecordError, batches};
+use thalweg_protocol::records::batches;
 
 use super::batch::BatchLine;
 use super::files::{self, DataFile, Kind, unreadable};
@@ -218,11 +218,8 @@ impl BatchPrinter {
 
     pub fn end_segment(&mut self, file: &Path) {
         if self.pending.iter().any(|byte| *byte != 0) {
-            // A crash can end a segment inside a batch. Intact batches may follow a damaged header.
-            let is_cut = matches!(BatchHeader::parse(&self.pending), Ok(_) | Err(RecordError::Truncated { .. }));
-            let is_unfinished = self.pending.iter().skip(BatchHeader::LEN).all(|byte| *byte == 0);
-            self.damaged += usize::from(!is_cut && !is_unfinished);
-
+            // A crash can end a segment inside a batch, which is no damage.
+            self.damaged += usize::from(super::segment::hides_batch(&self.pending));
             let rest_bytes = self.pending.len();
             crate::progress::note(format!("warning: the last {rest_bytes} B of {} are no whole batch", file.display()));
         }

@@ -91,14 +91,10 @@ impl Reader {
             Err(error) => return Ok(Next::Damaged(error)),
         };
         let size_bytes = header.size_bytes() as u64;
-        if size_bytes > left {
-            return Ok(Next::Cut { bytes: left });
-        }
         self.fill(&mut bytes, size_bytes - BatchHeader::LEN as u64)?;
-        let is_unfinished = self.position + size_bytes > self.written_bytes
-            && BatchView::first(&bytes).and_then(|batch| batch.check_crc()).is_err();
-        if (bytes.len() as u64) < size_bytes || is_unfinished {
-            return Ok(Next::Cut { bytes: left });
+        let may_be_unfinished = (bytes.len() as u64) < size_bytes || self.position + size_bytes > self.written_bytes;
+        if may_be_unfinished && let Err(error) = check_first(&bytes) {
+            return Ok(if hides_batch(&bytes) { Next::Damaged(error) } else { Next::Cut { bytes: left } });
         }
         let position = self.position;
         self.position += size_bytes;
@@ -121,5 +117,37 @@ impl Reader {
                 return Ok(Next::Damaged(RecordError::UnsupportedMagic { magic: 0 }));
             }
         }
+    }
+}
+
+/// Whether an intact batch begins inside an unreadable one. No checksum covers a batch's length, so a damaged length
+/// looks like the end that a crash leaves.
+pub(super) fn hides_batch(bytes: &[u8]) -> bool {
+    (1..bytes.len()).filter_map(|start| bytes.get(start..)).any(|rest| check_first(rest).is_ok())
+}
+
+fn check_first(bytes: &[u8]) -> Result<(), RecordError> {
+    BatchView::first(bytes)?.check_crc()
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use thalweg_protocol::TimestampMs;
+    use thalweg_protocol::records::BatchBuilder;
+
+    use super::hides_batch;
+
+    #[test]
+    fn a_cut_batch_hides_none_but_one_with_a_wrong_length_does() {
+        let mut builder = BatchBuilder::new();
+        builder.push(TimestampMs(1), None, Some(b"value".as_slice()), &[]).unwrap();
+        let batch = builder.build().unwrap().to_vec();
+        let (_, cut) = batch.split_last().unwrap();
+        assert!(!hides_batch(cut));
+
+        let mut both = batch.repeat(2);
+        *both.get_mut(9).unwrap() ^= 1;
+        assert!(hides_batch(&both));
     }
 }
