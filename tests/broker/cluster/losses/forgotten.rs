@@ -475,7 +475,7 @@ fn a_recovery_from_an_added_replica_leaves_the_segments_of_the_lost_sole_copy_in
     eventually(|| try_operate(cluster.get(2).bootstrap(), "cluster recover a:0 --keep 2 --execute"));
 
     cluster.node(1).restart();
-    await_replicas_of(cluster.node(1), "a", &[1]);
+    await_replicas_of(cluster.node(1), "a", &[1, 2]);
     let bootstrap = cluster.get(1).bootstrap();
     let entry = cluster.get(1).data_dir().join("quarantine/1/a-0").display().to_string();
     let run = |command: &str| try_operate(bootstrap, command);
