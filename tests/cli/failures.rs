@@ -298,6 +298,8 @@ fn a_report_that_lacks_a_coordinator_or_a_partition_is_no_success() {
     assert!(at_once.failed().contains("groups may be missing"));
     assert_eq!(at_once.text().matches("lag at least 0").count(), 2, "the other coordinators' groups are shown");
 
+    assert!(run("txn list --timeout 2").failed().contains("transactions may be missing"));
+
     await_health(&bootstrap, |report| report["nodes_down"] == json!([3]));
     await_that("the list is whole", || run("group list").stderr.contains("groups may be missing"));
     assert!(run("group lag --json").text().contains("\"incomplete\""));
@@ -308,4 +310,7 @@ fn a_report_that_lacks_a_coordinator_or_a_partition_is_no_success() {
     let partial = lags.iter().filter(|lag| lag.failed().contains("is unknown") && lag.text().contains("at least 0"));
     let offline = lags.iter().filter(|lag| lag.failed().contains("groups may be missing"));
     assert_eq!((partial.count(), offline.count()), (2, 1));
+
+    let documents = groups.map(|group| run(&format!("group lag {group} --json")).text().to_owned());
+    assert_eq!(documents.iter().filter(|document| document.contains("\"incomplete\"")).count(), 2);
 }

@@ -62,6 +62,7 @@ fn members_follow_their_roles() {
     assert_eq!(run("role list --json").json()["roles"][1]["members"], json!(["User:alice", "User:bob"]));
     assert_eq!(run("acl list alice --json").json()["rules"][0]["roles"], json!(["clerk", "shop"]));
     assert!(run("acl revoke alice --topic payments").failed().contains("thalweg role unassign shop"));
+    assert!(run("acl revoke Role:shop --all").failed().contains("these rules record a role"));
 
     run("role unassign shop alice").ok();
     assert_eq!(writable(), [true, false]);

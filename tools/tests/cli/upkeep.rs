@@ -19,6 +19,7 @@ fn records_and_offsets_are_deleted() {
     run("group seek NAME-slow --topic NAME --to-earliest --execute --timeout 30").ok();
     run("topic trim-prefix NAME:0 --offset 1").ok();
     assert_eq!(run("group lag NAME-slow --json").json()["groups"][0]["lag"], 3, "deleted records are no lag");
+    assert!(run("group lag NAME-slow --topic NAME-typo").failed().contains("there is no topic"));
     assert_eq!(run("topic consume NAME -e").ok(), "v1\nv2\nv3\n");
     run("topic trim NAME --before @1700000002500").ok();
     assert_eq!(run("consume NAME -e").ok(), "v3\n");

@@ -111,6 +111,10 @@ fn revoke(global: &Global, Revoke { users, all, denials, rights }: &Revoke) -> R
         return Err(Failure::new("no rule matches, so nothing was revoked")
             .hint("name the user and the resource as `thalweg acl list` shows them; rules that deny need --denials"));
     }
+    if change.deleted.iter().any(roles::is_record) {
+        return Err(Failure::new("these rules record a role, whose members would keep their copies")
+            .hint("use `thalweg role revoke` or `thalweg role unassign`"));
+    }
     let roles = Roles::of(&existing);
     if let Some((rule, role)) = change.deleted.iter().find_map(|rule| Some((rule, roles.sources(rule).next()?))) {
         let user = &rule.principal;

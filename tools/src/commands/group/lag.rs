@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
 #[derive(Serialize)]
 struct Lags {
     groups: Vec<GroupLag>,
-    /// The reason that groups may be missing.
+    /// The reason that groups, or parts of their lag, may be missing.
     #[serde(rename = "incomplete", skip_serializing_if = "Option::is_none", serialize_with = "as_text")]
     omission: Option<Failure>,
 }
@@ -45,16 +45,8 @@ pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Failure> 
 
     let report = lags(&mut cluster, &arguments)?;
     global.output().emit(&report, text)?;
-    if let Some(omission) = report.omission {
-        return Err(omission);
-    }
-
     // A script that waits for a lag of 0 must not go on.
-    match report.groups.iter().find(|group| has_unknown_part(group)) {
-        Some(group) => Err(Failure::new(format!("a part of the lag of group `{}` is unknown", group.group))
-            .hint("`thalweg cluster health` shows the partitions without a leader")),
-        None => Ok(()),
-    }
+    report.omission.map_or(Ok(()), Err)
 }
 
 fn has_unknown_part(group: &GroupLag) -> bool {
@@ -84,7 +76,24 @@ fn lags(cluster: &mut Cluster, arguments: &Arguments) -> Result<Lags, Failure> {
             warn_of_unknown_offset(&row.topic, error);
         }
     }
+
+    if let Some(group) = report.groups.iter().find(|group| has_unknown_part(group)) {
+        let unknown = Failure::new(format!("a part of the lag of group `{}` is unknown", group.group))
+            .hint("`thalweg cluster health` shows the partitions without a leader");
+        report.omission.get_or_insert(unknown);
+    }
+    check_topics(cluster, &report, &arguments.topics)?;
     Ok(report)
+}
+
+/// A mistyped topic would have a lag of 0. A deleted one is shown for as long as a group has offsets in it.
+fn check_topics(cluster: &mut Cluster, report: &Lags, topics: &[String]) -> Result<(), Failure> {
+    let is_shown = |topic: &str| report.groups.iter().flat_map(|group| &group.partitions).any(|row| row.topic == topic);
+    let others: Vec<&str> = topics.iter().map(String::as_str).filter(|topic| !is_shown(topic)).collect();
+    if !others.is_empty() {
+        cluster.topics_named(&others)?;
+    }
+    Ok(())
 }
 
 fn text(lags: &Lags) -> String {

@@ -51,8 +51,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let wanted = arguments.filter.as_deref().unwrap_or_default();
     let mut cluster = Cluster::connect(global)?;
     let whole = find::check_whole(&mut cluster);
-    let listed = find::all(&mut cluster, &request(arguments))?;
-    let transactions = listed
+    let find::Listing { ids, failure } = find::list(&mut cluster, &request(arguments))?;
+    let transactions = ids
         .into_iter()
         .filter(|listed| listed.id.contains(wanted))
         .map(|listed| Row {
@@ -69,7 +69,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
         table.render()
     })?;
-    whole
+    failure.map_or(whole, Err)
 }
 
 fn request(arguments: &Arguments) -> ListTransactionsRequest {
