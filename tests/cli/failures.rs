@@ -294,9 +294,9 @@ fn a_report_that_lacks_a_coordinator_or_a_partition_is_no_success() {
     run("group lag").ok();
 
     nodes.node(3).kill9();
-    let at_once = run("group lag --timeout 2");
+    let at_once = run("group list --timeout 2");
     assert!(at_once.failed().contains("groups may be missing"));
-    assert_eq!(at_once.text().matches("lag at least 0").count(), 2, "the other coordinators' groups are shown");
+    assert_eq!(at_once.text().matches("Empty").count(), 2, "the other coordinators' groups are shown");
 
     assert!(run("txn list --timeout 2").failed().contains("transactions may be missing"));
 

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use thalweg_admin::{nodes, scope};
-use thalweg_client::metadata::{TOPICS_PER_REQUEST_MAX, Topic};
+use thalweg_client::metadata::{Partition, TOPICS_PER_REQUEST_MAX, Topic};
 use thalweg_client::offsets::TopicOffsets;
 use thalweg_client::{Brokers as _, Connection, block_on};
 use thalweg_messages::admin::{AdminReply, AdminRequest, NodeState};
@@ -24,6 +24,8 @@ const METADATA_POLL: Duration = Duration::from_millis(20);
 /// A partition that has no leader for longer counts as offline.
 const ELECTION_TIME_MAX: Duration = Duration::from_secs(2);
 const ELECTION_POLL: Duration = Duration::from_millis(250);
+/// A list is repeated while its coordinators move.
+const LISTINGS_MAX: usize = 3;
 
 #[derive(Debug)]
 pub struct Cluster(thalweg_client::Cluster);
@@ -166,22 +168,49 @@ impl Cluster {
         }
     }
 
-    /// Fails if a partition of a coordinators' topic has no leader. The brokers' lists omit its `items` in silence.
-    pub fn check_coordinators(&mut self, topic: &str, items: &str) -> Result<(), Failure> {
+    /// Runs `list`, which asks each broker for the `items` that it coordinates in `topic`. The second value is a failure
+    /// if those lists may omit some, because a coordinator is offline or has moved meanwhile.
+    pub fn list_at_coordinators<T>(
+        &mut self,
+        topic: &str,
+        items: &str,
+        mut list: impl FnMut(&mut Self) -> Result<T, Failure>,
+    ) -> Result<(T, Result<(), Failure>), Failure> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let before = self.await_coordinators(topic)?;
+            let listed = list(self)?;
+            let reason = match before.iter().find(|partition| partition.leader.is_none()) {
+                Some(offline) => format!("{topic}-{} has no leader", offline.index),
+                None if !has_leader_moved(&before, &self.coordinators(topic)?) => return Ok((listed, Ok(()))),
+                None if attempts < LISTINGS_MAX => continue,
+                None => format!("the leaders of {topic} keep moving"),
+            };
+
+            let failure = Failure::new(format!("{items} may be missing: {reason}"))
+                .with_code(ErrorCode::CoordinatorNotAvailable)
+                .hint("`thalweg cluster health` shows the nodes that are down");
+            return Ok((listed, Err(failure)));
+        }
+    }
+
+    /// Gives elections a moment.
+    fn await_coordinators(&mut self, topic: &str) -> Result<Vec<Partition>, Failure> {
         let deadline = Instant::now() + self.timeout().min(ELECTION_TIME_MAX);
         loop {
-            // A request for the topic by its name would be a denial in the audit log of a user who may not see it.
-            let found = self.topics()?.into_iter().find(|found| found.name == topic);
-            let partitions = found.map(|found| found.partitions).unwrap_or_default();
-            let Some(offline) = partitions.iter().find(|partition| partition.leader.is_none()) else { return Ok(()) };
-
-            if Instant::now() >= deadline {
-                return Err(Failure::new(format!("{items} may be missing: {topic}-{} has no leader", offline.index))
-                    .with_code(ErrorCode::CoordinatorNotAvailable)
-                    .hint("`thalweg cluster health` shows the nodes that are down"));
+            let partitions = self.coordinators(topic)?;
+            if partitions.iter().all(|partition| partition.leader.is_some()) || Instant::now() >= deadline {
+                return Ok(partitions);
             }
             thread::sleep(ELECTION_POLL);
         }
+    }
+
+    fn coordinators(&mut self, topic: &str) -> Result<Vec<Partition>, Failure> {
+        // A request for the topic by its name would be a denial in the audit log of a user who may not see it.
+        let found = self.topics()?.into_iter().find(|found| found.name == topic);
+        Ok(found.map(|found| found.partitions).unwrap_or_default())
     }
 
     /// The error for a missing topic, with similar names.
@@ -203,6 +232,10 @@ pub fn wait_each<T, E: Into<Failure>>(future: impl Future<Output = Vec<Result<T,
 /// Like [`wait_each`], but the first item in trouble fails the list.
 pub fn wait_all<T, E: Into<Failure>>(future: impl Future<Output = Vec<Result<T, E>>>) -> Result<Vec<T>, Failure> {
     wait_each(future).into_iter().collect()
+}
+
+fn has_leader_moved(before: &[Partition], after: &[Partition]) -> bool {
+    before.iter().zip(after).any(|(old, new)| old.leader != new.leader || old.leader_epoch != new.leader_epoch)
 }
 
 fn unsupported() -> Failure {

@@ -110,7 +110,9 @@ fn a_group_is_listed_described_measured_and_deleted() {
     assert!(rows.iter().all(|row| number(row, "lag") == 10 - number(row, "committed")), "{lag}");
     // Five of the ten or twenty records in these partitions were read.
     assert_eq!(number(&lag["groups"][0], "lag"), 10 * rows.len() as i64 - 5, "{lag}");
-    let other = run(&["group", "lag", &group, "--topic", "another", "--json"]).json();
+    let another = format!("{group}-unread");
+    run(&["topic", "create", &another]).ok();
+    let other = run(&["group", "lag", &group, "--topic", &another, "--json"]).json();
     assert_eq!(other["groups"][0]["partitions"], json!([]));
 
     let deleted = run(&["group", "delete", &group, "--json"]).json();

@@ -204,6 +204,12 @@ impl SourceCluster for Kafka {
         // The brokers' lists omit the groups of a partition that none of them leads.
         let offline = coordinators.iter().find(|it| it.leader.is_none_or(|leader| !nodes.contains(&leader)));
         let gap = offline.map(|partition| format!("{OFFSETS_TOPIC}-{} has no leader", partition.index));
+
+        // So do they if it moves from a broker that answers later to one that has answered.
+        let (_, later) = self.coordinators(&mut client).await?;
+        let moved = coordinators.iter().zip(&later).find(|(old, new)| old.leader_epoch != new.leader_epoch);
+        let gap = gap.or_else(|| moved.map(|(old, _)| format!("{OFFSETS_TOPIC}-{} has changed its leader", old.index)));
+
         let mut all = Groups { gap, ..Groups::default() };
         for answer in answers {
             match answer {

@@ -39,8 +39,8 @@ struct Partitions {
 
 pub(super) fn run(global: &Global, Arguments { group, topics: scopes }: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let known = find::Known::read(&mut cluster)?;
-    let is_share = known.named(&mut cluster, group)?.is_share();
+    let known = find::Known::with(&mut cluster, std::slice::from_ref(group))?;
+    let is_share = known.named(group)?.is_share();
     let committed = wait(committed::of(cluster.brokers(), group, is_share))?;
     let mut topics = Vec::new();
     for (topic, named) in scope::merge(scopes) {

@@ -24,8 +24,8 @@ struct Groups {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
-    let known = find::Known::read(&mut cluster)?;
-    let wanted = known.each_named(&mut cluster, &arguments.groups)?;
+    let known = find::Known::with(&mut cluster, &arguments.groups)?;
+    let wanted: Vec<_> = arguments.groups.iter().map(|name| known.named(name)).collect::<Result<_, _>>()?;
     let groups = wait_all(members::describe(cluster.brokers(), &wanted))?;
     global.output().emit(&Groups { groups }, |groups| groups.groups.iter().map(text_of).collect::<Vec<_>>().join("\n"))
 }

@@ -15,50 +15,37 @@ pub(crate) fn all(cluster: &mut Cluster) -> Result<Vec<Listed>, Failure> {
 pub(crate) struct Known {
     /// By name.
     pub(crate) groups: Vec<Listed>,
-    /// The reason that a running node's groups are missing.
-    silence: Option<Failure>,
+    /// A failure if groups may be missing.
+    pub(crate) whole: Result<(), Failure>,
 }
 
 impl Known {
-    pub(crate) fn read(cluster: &mut Cluster) -> Result<Self, Failure> {
+    pub(crate) fn all(cluster: &mut Cluster) -> Result<Self, Failure> {
+        let (known, coordinators) = cluster.list_at_coordinators("__consumer_offsets", "groups", Self::ask_brokers)?;
+        Ok(Self { groups: known.groups, whole: coordinators.and(known.whole) })
+    }
+
+    /// Like [`Self::all`], but the coordinators are checked only if one of these groups is missing.
+    pub(crate) fn with(cluster: &mut Cluster, names: &[String]) -> Result<Self, Failure> {
+        let known = Self::ask_brokers(cluster)?;
+        let is_listed = |name: &String| known.groups.binary_search_by(|listed| listed.group.cmp(name)).is_ok();
+        if known.whole.is_err() || names.iter().all(is_listed) { Ok(known) } else { Self::all(cluster) }
+    }
+
+    fn ask_brokers(cluster: &mut Cluster) -> Result<Self, Failure> {
         let Listing { groups, failure } = wait(groups::list(cluster.brokers()))?;
         let silence = failure.map(|error| {
             Failure::new(format!("groups may be missing: {error}"))
                 .with_code(ErrorCode::CoordinatorNotAvailable)
                 .hint("`thalweg cluster health` shows the nodes that are down")
         });
-        Ok(Self { groups, silence })
-    }
-
-    /// Waits briefly for elections first. The second value is a failure if groups may be missing.
-    pub(crate) fn read_whole(cluster: &mut Cluster) -> Result<(Self, Result<(), Failure>), Failure> {
-        let coordinators = check_coordinators(cluster);
-        let known = Self::read(cluster)?;
-        let whole = coordinators.and(known.check_answers());
-        Ok((known, whole))
+        Ok(Self { groups, whole: silence.map_or(Ok(()), Err) })
     }
 
     /// One that is not listed may exist at a coordinator that is offline.
-    pub(crate) fn named(&self, cluster: &mut Cluster, name: &str) -> Result<&Listed, Failure> {
-        let found = one(&self.groups, name);
-        if found.is_err() {
-            self.check_answers()?;
-            check_coordinators(cluster)?;
-        }
-        found
+    pub(crate) fn named(&self, name: &str) -> Result<&Listed, Failure> {
+        one(&self.groups, name).or_else(|unknown| self.whole.clone().and(Err(unknown)))
     }
-
-    pub(crate) fn each_named(&self, cluster: &mut Cluster, names: &[String]) -> Result<Vec<&Listed>, Failure> {
-        names.iter().map(|name| self.named(cluster, name)).collect()
-    }
-
-    fn check_answers(&self) -> Result<(), Failure> {
-        self.silence.clone().map_or(Ok(()), Err)
-    }
-}
-
-fn check_coordinators(cluster: &mut Cluster) -> Result<(), Failure> {
-    cluster.check_coordinators("__consumer_offsets", "groups")
 }
 
 /// One of the groups, which are sorted by name, or an error that names those with a similar name.

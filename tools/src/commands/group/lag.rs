@@ -54,19 +54,27 @@ fn has_unknown_part(group: &GroupLag) -> bool {
 }
 
 fn lags(cluster: &mut Cluster, arguments: &Arguments) -> Result<Lags, Failure> {
-    let (known, whole) =
-        if arguments.groups.is_empty() { Known::read_whole(cluster)? } else { (Known::read(cluster)?, Ok(())) };
-    let wanted = if arguments.groups.is_empty() {
-        known.groups.iter().collect()
-    } else {
-        known.each_named(cluster, &arguments.groups)?
-    };
+    let names = &arguments.groups;
+    let known = if names.is_empty() { Known::all(cluster)? } else { Known::with(cluster, names)? };
+    let mut report = Lags { groups: Vec::new(), omission: None };
 
-    let mut report = Lags { groups: Vec::new(), omission: whole.err() };
+    let mut wanted = Vec::new();
+    if names.is_empty() {
+        wanted.extend(&known.groups);
+        report.omission = known.whole.clone().err();
+    }
+    for name in names {
+        match known.named(name) {
+            Ok(listed) => wanted.push(listed),
+            Err(failure) if names.len() == 1 || known.whole.is_ok() => return Err(failure),
+            Err(failure) => report.omission = Some(failure),
+        }
+    }
+
     for lag in wait_each(lag::of_listed(cluster.brokers(), &wanted, &arguments.topics)) {
         match lag {
             Ok(lag) => report.groups.push(lag),
-            Err(failure) if wanted.len() == 1 => return Err(failure),
+            Err(failure) if names.len() == 1 => return Err(failure),
             Err(failure) => report.omission = report.omission.or(Some(failure)),
         }
     }

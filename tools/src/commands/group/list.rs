@@ -40,8 +40,7 @@ struct Row {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let (mut cluster, wanted) = (Cluster::connect(global)?, arguments.filter.as_deref().unwrap_or_default());
-    let (known, whole) = find::Known::read_whole(&mut cluster)?;
-    let mut groups = known.groups;
+    let find::Known { mut groups, whole } = find::Known::all(&mut cluster)?;
     groups.retain(|group| group.group.contains(wanted));
     let states = block_on(groups::states(cluster.brokers(), &groups.iter().collect::<Vec<_>>()));
     let groups = groups

@@ -23,14 +23,21 @@ pub(crate) struct Listed {
 pub(crate) struct Listing {
     /// By name.
     pub(crate) ids: Vec<Listed>,
-    /// The first broker's failure. A node that has just died still counts as running.
+    /// The reason that ids may be missing.
     pub(crate) failure: Option<Failure>,
 }
 
-/// Asks each broker for the transactional ids that pass the request's filters.
-pub(crate) fn list(cluster: &mut Cluster, request: &ListTransactionsRequest) -> Result<Listing, Failure> {
+/// The transactional ids that pass the filters of any request.
+pub(crate) fn list(cluster: &mut Cluster, requests: &[ListTransactionsRequest]) -> Result<Listing, Failure> {
+    let ask_all = |cluster: &mut Cluster| ask_brokers(cluster, requests);
+    let (listing, coordinators) = cluster.list_at_coordinators("__transaction_state", "transactions", ask_all)?;
+    Ok(Listing { ids: listing.ids, failure: coordinators.err().or(listing.failure) })
+}
+
+fn ask_brokers(cluster: &mut Cluster, requests: &[ListTransactionsRequest]) -> Result<Listing, Failure> {
     let mut listing = Listing::default();
-    for broker in cluster.running_nodes()? {
+    let brokers = cluster.running_nodes()?;
+    for (&broker, request) in brokers.iter().flat_map(|broker| requests.iter().map(move |request| (broker, request))) {
         let answer = match ask(cluster, broker, request) {
             Ok(answer) => answer,
             Err(failure) => {
@@ -62,17 +69,6 @@ fn ask(
     let answer = wait(cluster.brokers().call_loaded(broker, request, |answer| answer.error_code))?;
     Failure::check(format_args!("broker {broker} cannot list its transactions"), answer.error_code, None)?;
     Ok(answer)
-}
-
-/// Like [`list`], but fails unless all brokers answer.
-pub(crate) fn all(cluster: &mut Cluster, request: &ListTransactionsRequest) -> Result<Vec<Listed>, Failure> {
-    let Listing { ids, failure } = list(cluster, request)?;
-    failure.map_or(Ok(ids), Err)
-}
-
-/// Fails if [`all`] would omit the ids of a coordinator that is offline.
-pub(crate) fn check_whole(cluster: &mut Cluster) -> Result<(), Failure> {
-    cluster.check_coordinators("__transaction_state", "transactions")
 }
 
 const STATES_HINT: &str = "states are Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit and CompleteAbort";

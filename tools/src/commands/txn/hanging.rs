@@ -109,15 +109,17 @@ fn owners(cluster: &mut Cluster, producers: BTreeSet<ProducerId>) -> Result<BTre
     if producers.is_empty() {
         return Ok(BTreeMap::new());
     }
-    // A transaction whose coordinator is offline may be committed already, and must not pass for a hanging one.
-    find::check_whole(cluster)?;
+    let request = |some: &[ProducerId]| {
+        ListTransactionsRequest::default().with_producer_id_filters(some.to_vec()).with_duration_filter(-1)
+    };
+    let requests: Vec<_> = Vec::from_iter(producers).chunks(PRODUCERS_PER_REQUEST_MAX).map(request).collect();
+    let find::Listing { ids: listed, failure } = find::list(cluster, &requests)?;
 
-    let mut listed = Vec::new();
-    for some in Vec::from_iter(producers).chunks(PRODUCERS_PER_REQUEST_MAX) {
-        let request =
-            ListTransactionsRequest::default().with_producer_id_filters(some.to_vec()).with_duration_filter(-1);
-        listed.extend(find::all(cluster, &request)?);
+    // A transaction whose coordinator is offline may be committed already, and must not pass for a hanging one.
+    if let Some(failure) = failure {
+        return Err(failure);
     }
+
     let ids: Vec<&str> = listed.iter().map(|listed| listed.id.as_str()).collect();
     let states = find::describe(cluster, &ids)?;
     Ok(listed.iter().map(|listed| listed.producer_id).zip(states).collect())

@@ -50,8 +50,7 @@ struct Row {
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let wanted = arguments.filter.as_deref().unwrap_or_default();
     let mut cluster = Cluster::connect(global)?;
-    let whole = find::check_whole(&mut cluster);
-    let find::Listing { ids, failure } = find::list(&mut cluster, &request(arguments))?;
+    let find::Listing { ids, failure } = find::list(&mut cluster, &[request(arguments)])?;
     let transactions = ids
         .into_iter()
         .filter(|listed| listed.id.contains(wanted))
@@ -69,7 +68,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
         table.render()
     })?;
-    failure.map_or(whole, Err)
+    failure.map_or(Ok(()), Err)
 }
 
 fn request(arguments: &Arguments) -> ListTransactionsRequest {

@@ -1,14 +1,19 @@
 //! The positions that a switch could not set. The link stores them, shows them in its status, and sets them later.
 
+use std::collections::BTreeMap;
+
 use thalweg_messages::link::{GroupOffsets, LinkState, LinkStatus, Problem, Stage};
-use thalweg_model::metadata::{ClusterImage, Link};
+use thalweg_model::metadata::{ClusterImage, Link, Topic};
 use thalweg_service::tasks::unless;
+use uuid::Uuid;
 
 use super::book::Book;
-use super::decide::Targets;
+use super::decide::{Targets, promoted};
 use super::{Books, Positions};
 use crate::lead::Lead;
-use crate::{Record, Result, Site};
+use crate::life::is_other_topic;
+use crate::status::View;
+use crate::{Record, Result, Site, SourceCluster};
 use thalweg_service::cut::NODE_ANSWER_TIME_MAX;
 
 /// The status names this many groups.
@@ -44,13 +49,31 @@ fn awaits_groups(image: &ClusterImage, link: &Link) -> bool {
     has_promoted && link.state != LinkState::Turned
 }
 
+/// Whether a read of the source's groups has covered the whole promotion. A deleted topic takes its positions along.
+pub(super) async fn has_read_all(source: &impl SourceCluster, view: &View) -> bool {
+    if !view.in_stage(Stage::Sealed).is_empty() {
+        return false;
+    }
+
+    let source_of =
+        |topic: &Topic| Some((view.link.source_name(&topic.name).to_owned(), topic.mirror.as_ref()?.source_id));
+    let wanted: Vec<(String, Uuid)> = promoted(&view.image, &view.link).filter_map(source_of).collect();
+    let names: Vec<&str> = wanted.iter().map(|(name, _)| name.as_str()).collect();
+    let Ok(found) = source.topics(Some(&names)).await else { return false };
+
+    let ids: BTreeMap<&str, Uuid> = found.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
+    let is_there =
+        |(name, id): &(String, Uuid)| ids.get(name.as_str()).is_some_and(|found| !is_other_topic(*found, *id));
+    !wanted.is_empty() && wanted.iter().all(is_there)
+}
+
 fn describe(books: [&Book; 2], unread: Option<&str>) -> Option<String> {
     let groups: Vec<&String> = books.iter().flat_map(|book| book.owed.keys()).collect();
     let mut parts: Vec<String> = groups.iter().take(NAMED_MAX).map(|group| format!("group `{group:.100}`")).collect();
     if groups.len() > NAMED_MAX {
         parts.push(format!("{} further groups", groups.len() - NAMED_MAX));
     }
-    parts.extend(unread.map(|failure| format!("the groups that the source has not given ({failure})")));
+    parts.extend(unread.map(|failure| format!("the groups that the source did not give at the promotion ({failure})")));
 
     (!parts.is_empty()).then(|| parts.join(", "))
 }

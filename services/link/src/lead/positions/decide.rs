@@ -167,6 +167,13 @@ impl Targets {
         }
     }
 
+    /// For positions that a promotion could not read. They replace the link's earlier ones, also higher ones.
+    pub(super) fn follow_in_promoted(&mut self) {
+        for target in self.topics.values_mut().filter(|target| target.is_promoted) {
+            target.rule = ResetRule::Following;
+        }
+    }
+
     pub(super) fn remembered(mut self) -> Self {
         self.topics.values_mut().for_each(|target| target.is_remembered = true);
         self

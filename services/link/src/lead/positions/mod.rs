@@ -229,6 +229,9 @@ async fn round<S: Site>(
         Err(error) if lead.has_prefix() => return Err(error),
         Err(_) => {}
     }
+    if positions.unread.is_some() && view.image.level >= ClusterLevel::SAFEGUARDS {
+        targets.follow_in_promoted();
+    }
     targets.withhold_unshared(&view, &source_topics);
     shared.limit(&mut targets, &view, &source_topics);
 
@@ -241,7 +244,7 @@ async fn round<S: Site>(
 
     let outcome = positions.carry(lead, &committed.consumers, &committed.shares, &targets).await;
     let is_whole = read.failure.is_none() && outcome.failed.is_empty() && !targets.withholds_any_of(&read);
-    if is_whole && !lead.has_mirror(|stage| stage == Stage::Sealed) {
+    if positions.unread.is_some() && is_whole && debts::has_read_all(source, &view).await {
         positions.unread = None;
     }
     positions.save(lead).await?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_protocol::records::batches;
+use thalweg_protocol::records::{BatchHeader, batches};
 
 use super::batch::BatchLine;
 use super::files::{self, DataFile, Kind, unreadable};
@@ -219,7 +219,10 @@ impl BatchPrinter {
     pub fn end_segment(&mut self, file: &Path) {
         if self.pending.iter().any(|byte| *byte != 0) {
             // A crash can end a segment inside a batch, which is no damage.
-            self.damaged += usize::from(super::segment::hides_batch(&self.pending));
+            let is_blank_after_header = self.pending.iter().skip(BatchHeader::LEN).all(|byte| *byte == 0);
+            let is_cut = BatchHeader::parse(&self.pending).is_ok() || is_blank_after_header;
+            self.damaged += usize::from(!is_cut || super::segment::hides_batch(&self.pending));
+
             let rest_bytes = self.pending.len();
             crate::progress::note(format!("warning: the last {rest_bytes} B of {} are no whole batch", file.display()));
         }
