@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use thalweg_admin::groups::Listed;
 use thalweg_admin::groups::reset::{self, Change, Goal, Target, Targets};
 use thalweg_admin::scope::{self, Scope};
 
@@ -71,7 +72,7 @@ struct Reset {
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let file = arguments.from_file.as_ref().map_or_else(|| Ok(Vec::new()), |path| read(path, &arguments.groups))?;
     let mut cluster = Cluster::connect(global)?;
-    let all = find::all(&mut cluster)?;
+    let all = if arguments.share { listed_shares(&mut cluster, &arguments.groups)? } else { find::all(&mut cluster)? };
     let target = arguments.target();
     let mut goals = Vec::new();
     for group in &arguments.groups {
@@ -96,6 +97,15 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     }
     let several = arguments.groups.len() > 1;
     global.output().emit(&reset, |reset| if arguments.export { csv(reset, several) } else { text_of(reset) })
+}
+
+/// A share group that the list has missed would count as new, and lose its position.
+fn listed_shares(cluster: &mut Cluster, names: &[String]) -> Result<Vec<Listed>, Failure> {
+    let known = find::Known::with(cluster, names)?;
+    if names.iter().any(|name| known.named(name).is_err()) {
+        known.whole?;
+    }
+    Ok(known.groups)
 }
 
 fn time_of(text: &str) -> Result<i64, String> {

@@ -11,7 +11,7 @@ use thalweg_replica::replication::cut::coordinator_of;
 use thalweg_service::cluster::{GroupReset, ResetRule, TopicOffsets};
 
 use super::book::{Book, Overrun, Place, remember, remember_all, take, take_topics};
-use super::decide::{Targets, lower_to_forks};
+use super::decide::{Targets, lower_to_forks, rule_in_mirrors};
 use super::{Brought, level_6};
 use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL};
 use crate::{Error, GroupKind, Result, Site, SourceCluster as _};
@@ -190,8 +190,11 @@ impl Carrier {
         let image = site.image();
         let rule_of = |place: Place<'_>, _: &GroupOffset| {
             // A group may have continued since the failover. Only a mirror's positions tell their writers.
-            let is_mirror = image.topic(place.topic).is_some_and(|topic| topic.mirror.is_some());
-            if is_mirror && image.level >= ClusterLevel::SAFEGUARDS { ResetRule::Following } else { ResetRule::Raising }
+            let link = image.topic(place.topic).and_then(|topic| image.links.get(&*topic.mirror.as_ref()?.link));
+            match link {
+                Some(link) if image.level >= ClusterLevel::SAFEGUARDS => rule_in_mirrors(link),
+                _ => ResetRule::Raising,
+            }
         };
         self.book.owed.values_mut().for_each(|offsets| lower_to_forks(&image, offsets));
         let mut outcome = failures(write_all(site, self.kind, self.book.owed.clone(), &rule_of).await);

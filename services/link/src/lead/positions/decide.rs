@@ -73,10 +73,8 @@ impl Targets {
                 (None, end) => end.map(|end| end.offset),
             });
 
-            // Under a prefix a group may move back and forth, so its progress at either site counts.
-            let rule = if view.link.spec.prefix.is_empty() { ResetRule::Following } else { ResetRule::Yielding };
             let target = Target {
-                rule,
+                rule: rule_in_mirrors(&view.link),
                 is_remembered: false,
                 is_promoted: false,
                 pairing: None,
@@ -168,9 +166,9 @@ impl Targets {
     }
 
     /// For positions that a promotion could not read. They replace the link's earlier ones, also higher ones.
-    pub(super) fn follow_in_promoted(&mut self) {
+    pub(super) fn follow_in_promoted(&mut self, link: &Link) {
         for target in self.topics.values_mut().filter(|target| target.is_promoted) {
-            target.rule = ResetRule::Following;
+            target.rule = rule_in_mirrors(link);
         }
     }
 
@@ -216,6 +214,11 @@ impl Targets {
         });
         topics.collect()
     }
+}
+
+/// Under a prefix a group may move back and forth, so its progress at either site counts.
+pub(super) fn rule_in_mirrors(link: &Link) -> ResetRule {
+    if link.spec.prefix.is_empty() { ResetRule::Following } else { ResetRule::Yielding }
 }
 
 pub(super) fn has_served(image: &ClusterImage, link: &Link, own_cluster: &str, roles: Option<&Roles>) -> bool {

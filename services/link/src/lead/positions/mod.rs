@@ -230,7 +230,7 @@ async fn round<S: Site>(
         Err(_) => {}
     }
     if positions.unread.is_some() && view.image.level >= ClusterLevel::SAFEGUARDS {
-        targets.follow_in_promoted();
+        targets.follow_in_promoted(&view.link);
     }
     targets.withhold_unshared(&view, &source_topics);
     shared.limit(&mut targets, &view, &source_topics);
@@ -266,7 +266,12 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
     let mut targets = Targets::default();
     targets.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
 
-    positions.unread.clone_from(&read.failure);
+    // This read says nothing about the topics of an earlier promotion.
+    if read.failure.is_some() || view.in_stage(Stage::Promoted).is_empty() {
+        positions.unread.clone_from(&read.failure);
+    }
+    lead.tell(Problem::SilentCoordinators, None);
+
     let owed = positions.carry_or_owe(lead, &read.consumers, &read.shares, &targets.remembered()).await;
     let saved = loaded.and(positions.save(lead).await);
     Ok(read.failure.or(owed).or(saved.and(removed).err().map(|error| error.to_string())))

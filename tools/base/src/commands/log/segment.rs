@@ -120,10 +120,15 @@ impl Reader {
     }
 }
 
-/// Whether an intact batch begins inside an unreadable one. No checksum covers a batch's length, so a damaged length
+/// Whether an unreadable batch is intact itself, or contains an intact one. No checksum covers a batch's length, so a damaged length
 /// looks like the end that a crash leaves.
 pub(super) fn hides_batch(bytes: &[u8]) -> bool {
-    (1..bytes.len()).filter_map(|start| bytes.get(start..)).any(|rest| check_first(rest).is_ok())
+    let mut rests = (1..bytes.len()).filter_map(|start| bytes.get(start..));
+    is_whole_but_for_length(bytes) || rests.any(|rest| check_first(rest).is_ok())
+}
+
+fn is_whole_but_for_length(bytes: &[u8]) -> bool {
+    BatchHeader::parse(bytes).is_ok_and(|header| BatchView { header, bytes }.check_crc().is_ok())
 }
 
 fn check_first(bytes: &[u8]) -> Result<(), RecordError> {
@@ -149,5 +154,6 @@ mod tests {
         let mut both = batch.repeat(2);
         *both.get_mut(9).unwrap() ^= 1;
         assert!(hides_batch(&both));
+        assert!(hides_batch(both.get(..batch.len()).unwrap()));
     }
 }
