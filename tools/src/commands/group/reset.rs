@@ -72,7 +72,7 @@ struct Reset {
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let file = arguments.from_file.as_ref().map_or_else(|| Ok(Vec::new()), |path| read(path, &arguments.groups))?;
     let mut cluster = Cluster::connect(global)?;
-    let all = if arguments.share { listed_shares(&mut cluster, &arguments.groups)? } else { find::all(&mut cluster)? };
+    let all = listed(&mut cluster, arguments)?;
     let target = arguments.target();
     let mut goals = Vec::new();
     for group in &arguments.groups {
@@ -99,10 +99,13 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     global.output().emit(&reset, |reset| if arguments.export { csv(reset, several) } else { text_of(reset) })
 }
 
-/// A share group that the list has missed would count as new, and lose its position.
-fn listed_shares(cluster: &mut Cluster, names: &[String]) -> Result<Vec<Listed>, Failure> {
-    let known = find::Known::with(cluster, names)?;
-    if names.iter().any(|name| known.named(name).is_err()) {
+/// A share group that the list has missed would count as one without positions. Only a reset that depends on none
+/// goes on while a coordinator is offline.
+fn listed(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<Listed>, Failure> {
+    let known = find::Known::with(cluster, &arguments.groups)?;
+    let is_relative = arguments.to_current || arguments.shift_by.is_some();
+    let needs_positions = is_relative || arguments.all_topics || arguments.share;
+    if needs_positions && arguments.groups.iter().any(|name| known.named(name).is_err()) {
         known.whole?;
     }
     Ok(known.groups)
