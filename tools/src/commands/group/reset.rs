@@ -99,16 +99,19 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     global.output().emit(&reset, |reset| if arguments.export { csv(reset, several) } else { text_of(reset) })
 }
 
-/// A share group that the list has missed would count as one without positions. Only a reset that depends on none
-/// goes on while a coordinator is offline.
+/// A group that the list has missed would count as new, and lose its positions.
 fn listed(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<Listed>, Failure> {
     let known = find::Known::with(cluster, &arguments.groups)?;
-    let is_relative = arguments.to_current || arguments.shift_by.is_some();
-    let needs_positions = is_relative || arguments.all_topics || arguments.share;
-    if needs_positions && arguments.groups.iter().any(|name| known.named(name).is_err()) {
-        known.whole?;
+    let is_missing = arguments.groups.iter().any(|name| known.named(name).is_err());
+    match known.whole {
+        // A recovery gives one coordinator its groups back from a file, while others may still be offline.
+        Err(failure) if is_missing && arguments.from_file.is_some() => {
+            progress::note(format!("warning: {failure}"));
+            find::all(cluster)
+        }
+        Err(failure) if is_missing => Err(failure),
+        _ => Ok(known.groups),
     }
-    Ok(known.groups)
 }
 
 fn time_of(text: &str) -> Result<i64, String> {
