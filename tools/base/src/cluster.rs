@@ -187,11 +187,7 @@ impl Cluster {
                 None if attempts < LISTINGS_MAX => continue,
                 None => format!("the leaders of {topic} keep moving"),
             };
-
-            let failure = Failure::new(format!("{items} may be missing: {reason}"))
-                .with_code(ErrorCode::CoordinatorNotAvailable)
-                .hint("`thalweg cluster health` shows the nodes that are down");
-            return Ok((listed, Err(failure)));
+            return Ok((listed, Err(may_be_missing(items, &reason))));
         }
     }
 
@@ -232,6 +228,13 @@ pub fn wait_each<T, E: Into<Failure>>(future: impl Future<Output = Vec<Result<T,
 /// Like [`wait_each`], but the first item in trouble fails the list.
 pub fn wait_all<T, E: Into<Failure>>(future: impl Future<Output = Vec<Result<T, E>>>) -> Result<Vec<T>, Failure> {
     wait_each(future).into_iter().collect()
+}
+
+/// The failure of a list that lacks a coordinator's answer.
+pub fn may_be_missing(items: &str, reason: &str) -> Failure {
+    Failure::new(format!("{items} may be missing: {reason}"))
+        .with_code(ErrorCode::CoordinatorNotAvailable)
+        .hint("`thalweg cluster health` shows the nodes that are down")
 }
 
 fn has_leader_moved(before: &[Partition], after: &[Partition]) -> bool {

@@ -3,7 +3,7 @@
 use thalweg_admin::groups::{self, Listed, Listing};
 use thalweg_protocol::error::ErrorCode;
 
-use crate::cluster::{Cluster, wait};
+use crate::cluster::{Cluster, may_be_missing, wait};
 use crate::failure::Failure;
 use crate::near::{note_unknown, suggestion};
 
@@ -28,18 +28,17 @@ impl Known {
     /// Like [`Self::all`], but the coordinators are checked only if one of these groups is missing.
     pub(crate) fn with(cluster: &mut Cluster, names: &[String]) -> Result<Self, Failure> {
         let known = Self::ask_brokers(cluster)?;
-        let is_listed = |name: &String| known.groups.binary_search_by(|listed| listed.group.cmp(name)).is_ok();
-        if known.whole.is_err() || names.iter().all(is_listed) { Ok(known) } else { Self::all(cluster) }
+        if known.whole.is_err() || known.has_all(names) { Ok(known) } else { Self::all(cluster) }
     }
 
     fn ask_brokers(cluster: &mut Cluster) -> Result<Self, Failure> {
         let Listing { groups, failure } = wait(groups::list(cluster.brokers()))?;
-        let silence = failure.map(|error| {
-            Failure::new(format!("groups may be missing: {error}"))
-                .with_code(ErrorCode::CoordinatorNotAvailable)
-                .hint("`thalweg cluster health` shows the nodes that are down")
-        });
+        let silence = failure.map(|error| may_be_missing("groups", &error.to_string()));
         Ok(Self { groups, whole: silence.map_or(Ok(()), Err) })
+    }
+
+    pub(crate) fn has_all(&self, names: &[String]) -> bool {
+        names.iter().all(|name| search(&self.groups, name).is_some())
     }
 
     /// One that is not listed may exist at a coordinator that is offline.
@@ -50,8 +49,11 @@ impl Known {
 
 /// One of the groups, which are sorted by name, or an error that names those with a similar name.
 fn one<'a>(groups: &'a [Listed], name: &str) -> Result<&'a Listed, Failure> {
-    let position = groups.binary_search_by_key(&name, |listed| listed.group.as_str());
-    position.ok().and_then(|position| groups.get(position)).ok_or_else(|| unknown(groups, name))
+    search(groups, name).ok_or_else(|| unknown(groups, name))
+}
+
+fn search<'a>(groups: &'a [Listed], name: &str) -> Option<&'a Listed> {
+    groups.get(groups.binary_search_by_key(&name, |listed| listed.group.as_str()).ok()?)
 }
 
 /// A mistyped name would otherwise go unnoticed.

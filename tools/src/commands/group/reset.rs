@@ -102,7 +102,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 /// A group that the list has missed would count as new, and lose its positions.
 fn listed(cluster: &mut Cluster, arguments: &Arguments) -> Result<Vec<Listed>, Failure> {
     let known = find::Known::with(cluster, &arguments.groups)?;
-    let is_missing = arguments.groups.iter().any(|name| known.named(name).is_err());
+    let is_missing = !known.has_all(&arguments.groups);
     match known.whole {
         // A recovery gives one coordinator its groups back from a file, while others may still be offline.
         Err(failure) if is_missing && arguments.from_file.is_some() => {
