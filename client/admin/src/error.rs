@@ -47,6 +47,9 @@ pub enum Error {
     #[error("the file has no offset for partition {partition} of topic `{topic}`")]
     NotListed { topic: String, partition: i32 },
 
+    #[error("the transaction of `{id}` ended before the abort, and may have committed; its producer is fenced")]
+    TransactionEnded { id: String },
+
     #[error("partition {partition} ends at {end}")]
     BeyondEnd { partition: i32, end: i64 },
     #[error("topic `{topic}` cannot be trimmed: it is a mirror, or its cleanup.policy lacks `delete`")]

@@ -16,6 +16,7 @@ pub mod expiry;
 pub mod extents;
 pub mod groups;
 pub mod health;
+pub mod list_gaps;
 pub mod lists;
 pub mod metrics;
 pub mod nodes;

@@ -294,3 +294,21 @@ fn a_revocation_reaches_an_old_site_that_rejoins_without_a_failback() {
     east.run("link follow east");
     becomes(false, || east.run("acl list").contains("alice"));
 }
+
+#[test]
+fn a_reset_that_one_group_refuses_prints_the_others() {
+    let guarded = options()
+        .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .property("allow.everyone.if.no.acl.found", true);
+    let (_node, site) = one_with(guarded);
+    site.run("topic create orders");
+    site.write("orders", &numbers(0..5));
+    site.commit("open", "orders", 1);
+    site.commit("closed", "orders", 1);
+    site.run("acl grant ANONYMOUS --group closed --operation describe");
+
+    let line = "group reset-offsets closed open --topic orders --shift-by 2 --execute";
+    site.refuses(line, "cannot reset group `closed`");
+    assert_eq!(["closed", "open"].map(|group| site.committed(group, "orders")), [Some(1), Some(3)]);
+    site.refuses(line, "the groups in the output are reset");
+}

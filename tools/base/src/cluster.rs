@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use thalweg_admin::list_gaps::ListGap;
 use thalweg_admin::{nodes, scope};
 use thalweg_client::metadata::{Partition, TOPICS_PER_REQUEST_MAX, Topic};
 use thalweg_client::offsets::TopicOffsets;
@@ -119,8 +120,8 @@ impl Cluster {
         names.iter().map(|name| Ok(topics.get(name)?.clone())).collect()
     }
 
-    /// Waits until the metadata shows a change of each topic, which brokers learn shortly after the controller. A
-    /// timeout is no error, because the changes are made.
+    /// Waits until the metadata shows a change of each topic, which brokers learn shortly after the controller. The
+    /// error after a timeout says that the changes are made.
     pub fn await_topics(
         &mut self,
         names: &[&str],
@@ -138,8 +139,9 @@ impl Cluster {
                         awaited.remove(name.as_str());
                     }
                 }
-                if awaited.is_empty() || Instant::now() >= deadline {
-                    break;
+                let Some(name) = awaited.first() else { break };
+                if Instant::now() >= deadline {
+                    return Err(not_ready(name));
                 }
                 thread::sleep(METADATA_POLL);
             }
@@ -181,11 +183,10 @@ impl Cluster {
             attempts += 1;
             let before = self.await_coordinators(topic)?;
             let listed = list(self)?;
-            let reason = match before.iter().find(|partition| partition.leader.is_none()) {
-                Some(offline) => format!("{topic}-{} has no leader", offline.index),
-                None if !has_leader_moved(&before, &self.coordinators(topic)?) => return Ok((listed, Ok(()))),
-                None if attempts < LISTINGS_MAX => continue,
-                None => format!("the leaders of {topic} keep moving"),
+            let reason = match ListGap::find(&before, &self.coordinators(topic)?) {
+                None => return Ok((listed, Ok(()))),
+                Some(ListGap::Moved { .. }) if attempts < LISTINGS_MAX => continue,
+                Some(gap) => gap.in_topic(topic).to_string(),
             };
             return Ok((listed, Err(may_be_missing(items, &reason))));
         }
@@ -237,8 +238,10 @@ pub fn may_be_missing(items: &str, reason: &str) -> Failure {
         .hint("`thalweg cluster health` shows the nodes that are down")
 }
 
-fn has_leader_moved(before: &[Partition], after: &[Partition]) -> bool {
-    before.iter().zip(after).any(|(old, new)| old.leader != new.leader || old.leader_epoch != new.leader_epoch)
+fn not_ready(topic: &str) -> Failure {
+    Failure::new(format!("the change of topic `{topic}` is made, but has not taken effect in time"))
+        .with_code(ErrorCode::RequestTimedOut)
+        .hint("a partition may have no leader: `thalweg cluster health` shows it")
 }
 
 fn unsupported() -> Failure {

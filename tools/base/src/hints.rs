@@ -36,6 +36,7 @@ impl From<Error> for Failure {
             Error::Lookup { topic, error } => Self::from(error)
                 .context(format_args!("cannot look up an offset in topic `{topic}`"))
                 .also("nothing was changed"),
+            Error::TransactionEnded { id } => plain.hint(format!("`thalweg txn describe {id}` shows its state")),
             Error::NothingToShift { .. } => plain.hint("use --to-offset, --to-earliest or --to-latest"),
             Error::BeyondEnd { .. } => plain
                 .with_code(ErrorCode::OffsetOutOfRange)

@@ -76,11 +76,11 @@ impl CommitRequest for OffsetCommitRequest {
     }
 
     /// An error of the whole group is repeated for every partition.
-    fn check(_: &str, answer: &OffsetCommitResponse) -> Result<()> {
+    fn check(group: &str, answer: &OffsetCommitResponse) -> Result<()> {
         for topic in &answer.topics {
             for partition in &topic.partitions {
                 let index = partition.partition_index;
-                let what = format!("cannot reset the offset of partition {index} of topic `{}`", topic.name.0);
+                let what = format!("cannot reset group `{group}` in partition {index} of topic `{}`", topic.name.0);
                 check(&what, partition.error_code)?;
             }
         }

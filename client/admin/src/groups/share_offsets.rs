@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata::known;
 use thalweg_client::{Brokers, check_with_message, text, topic_name};
+use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -51,6 +52,12 @@ fn offsets_in(found: &DescribeShareGroupOffsetsResponseGroup) -> thalweg_client:
 
     let mut offsets = Offsets::new();
     for topic in &found.topics {
+        for at in &topic.partitions {
+            // A deleted topic has no offsets.
+            if at.error_code != ErrorCode::UnknownTopicOrPartition.code() {
+                check_with_message(&what, at.error_code, at.error_message.as_deref())?;
+            }
+        }
         for at in topic.partitions.iter().filter(|at| at.error_code == 0 && at.start_offset >= 0) {
             let committed = Committed {
                 offset: at.start_offset,
@@ -83,7 +90,7 @@ impl CommitRequest for AlterShareGroupOffsetsRequest {
         for topic in &answer.responses {
             if let Some(partition) = topic.partitions.iter().find(|partition| partition.error_code != 0) {
                 let what = format!(
-                    "cannot reset the offset of partition {} of topic `{}`",
+                    "cannot reset group `{group}` in partition {} of topic `{}`",
                     partition.partition_index, topic.topic_name.0
                 );
                 check_with_message(&what, partition.error_code, partition.error_message.as_deref())?;

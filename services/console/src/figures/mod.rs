@@ -139,7 +139,12 @@ impl Figures {
         self.client.fork()
     }
 
-    /// Whether the running nodes together list all groups or transactions of this internal topic.
+    /// The second value tells whether the nodes' lists have all groups or transactions of this internal topic.
+    pub(crate) async fn list_at_coordinators<T>(&self, topic: &str, list: impl Future<Output = T>) -> (T, bool) {
+        reach::list_at_coordinators(&mut self.client.clone(), topic, list).await
+    }
+
+    /// Whether each partition of this internal topic has a leader.
     pub(crate) async fn has_coordinators(&self, topic: &str) -> bool {
         reach::has_coordinators(&mut self.client.clone(), topic).await.unwrap_or(false)
     }

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use thalweg_admin::list_gaps::ListGap;
 use thalweg_admin::nodes;
 use thalweg_client::Brokers as _;
 use thalweg_client::driver::Client;
+use thalweg_client::metadata::{Partition, Topic};
 use thalweg_protocol::messages::describe_quorum_response::PartitionData;
 use tokio::time::timeout;
 
@@ -21,6 +23,24 @@ pub(crate) async fn quorum(client: &Client) -> Option<PartitionData> {
 /// Whether each partition of an internal topic has its coordinator. No node lists the groups or transactions of one
 /// that has none. `client` must be the console's own.
 pub(super) async fn has_coordinators(client: &mut Client, topic: &str) -> Result<bool> {
+    Ok(coordinators(client, topic).await?.iter().all(|partition| partition.leader.is_some()))
+}
+
+/// Runs `list`, which asks each node for what it coordinates in `topic`, and tells whether the lists are whole.
+pub(super) async fn list_at_coordinators<T>(
+    client: &mut Client,
+    topic: &str,
+    list: impl Future<Output = T>,
+) -> (T, bool) {
+    let before = coordinators(client, topic).await;
+    let listed = list.await;
+    let Ok(before) = before else { return (listed, false) };
+
+    let after = coordinators(client, topic).await;
+    (listed, after.is_ok_and(|after| ListGap::find(&before, &after).is_none()))
+}
+
+async fn coordinators(client: &mut Client, topic: &str) -> Result<Vec<Partition>> {
     let metadata = client.metadata(Some(&[topic])).await?;
-    Ok(metadata.topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.leader_id.0 >= 0))
+    Ok(metadata.topics.iter().flat_map(|topic| Topic::from_metadata(topic).partitions).collect())
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use thalweg_admin::groups;
 use thalweg_admin::groups::committed::{self, Reader};
+use thalweg_admin::list_gaps::ListGap;
 use thalweg_client::fetch::{self, FetchLimits, FetchedTopic, Session};
 use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
@@ -201,14 +202,11 @@ impl SourceCluster for Kafka {
         let (nodes, coordinators) = self.coordinators(&mut client).await?;
         let answers = join_all(nodes.iter().map(async |node| groups::of_node(&mut client.clone(), *node).await)).await;
 
-        // The brokers' lists omit the groups of a partition that none of them leads.
-        let offline = coordinators.iter().find(|it| it.leader.is_none_or(|leader| !nodes.contains(&leader)));
-        let gap = offline.map(|partition| format!("{OFFSETS_TOPIC}-{} has no leader", partition.index));
-
-        // So do they if it moves from a broker that answers later to one that has answered.
         let (_, later) = self.coordinators(&mut client).await?;
-        let moved = coordinators.iter().zip(&later).find(|(old, new)| old.leader_epoch != new.leader_epoch);
-        let gap = gap.or_else(|| moved.map(|(old, _)| format!("{OFFSETS_TOPIC}-{} has changed its leader", old.index)));
+        let unasked = coordinators.iter().find(|it| it.leader.is_some_and(|leader| !nodes.contains(&leader)));
+        let unasked = unasked.map(|partition| ListGap::Offline { partition: partition.index });
+        let gap = unasked.or_else(|| ListGap::find(&coordinators, &later));
+        let gap = gap.map(|gap| gap.in_topic(OFFSETS_TOPIC).to_string());
 
         let mut all = Groups { gap, ..Groups::default() };
         for answer in answers {

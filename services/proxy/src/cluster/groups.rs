@@ -4,10 +4,12 @@ use serde_json::json;
 use thalweg_admin::groups::lag::{PartitionLag, of_described};
 use thalweg_admin::groups::members::{self as membership, Described};
 use thalweg_admin::groups::{Listed, all, of_node};
+use thalweg_admin::list_gaps::ListGap;
 use thalweg_admin::lists::only;
 use thalweg_client::Brokers as _;
 use thalweg_client::coordinator::Key;
 use thalweg_client::driver::Client;
+use thalweg_client::metadata::Partition;
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 
 use super::listing::{Address, Listing, not_found};
@@ -34,25 +36,25 @@ async fn group_in(call: &Call, client: &mut Client) -> Result<Described> {
     Ok(only(membership::describe(client, &[&listed]).await)?)
 }
 
-/// No node lists the groups that have no coordinator. The caller need not have a right to their topic.
-async fn require_coordinators(call: &Call) -> Result<()> {
+/// The caller need not have a right to their topic.
+async fn coordinators(call: &Call) -> Result<Vec<Partition>> {
     let broker = &call.proxy.broker;
     if broker.host().image().topic(OFFSETS_TOPIC).is_none() {
-        return Ok(());
+        return Ok(Vec::new());
     }
-    let topic = broker.own_client(NAME, NODE_TIMEOUT).topic(OFFSETS_TOPIC).await?;
-    if topic.partitions.iter().any(|partition| partition.leader.is_none()) {
-        return Err(
-            Code::Unavailable.because("Some groups have no coordinator, so the list would lack them. Try again.")
-        );
-    }
-    Ok(())
+    Ok(broker.own_client(NAME, NODE_TIMEOUT).topic(OFFSETS_TOPIC).await?.partitions)
 }
 
 /// Those that the caller may describe.
 async fn add_all(listing: &mut Listing<'_>, call: &Call, client: &mut Client) -> Result<()> {
+    let before = coordinators(call).await?;
     let all = all(client).await?;
-    require_coordinators(call).await?;
+    if ListGap::find(&before, &coordinators(call).await?).is_some() {
+        return Err(
+            Code::Unavailable.because("Some groups have no coordinator, so the list would lack them. Try again.")
+        );
+    }
+
     for some in all.chunks(GROUPS_AT_ONCE) {
         let some: Vec<&Listed> = some.iter().collect();
         for described in membership::describe(client, &some).await {

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 use serde::Serialize;
 use thalweg_admin::groups::Listed;
-use thalweg_admin::groups::reset::{self, Change, Goal, Target, Targets};
+use thalweg_admin::groups::reset::{self, Change, Goal, Plan, Target, Targets};
 use thalweg_admin::scope::{self, Scope};
 
 use super::find;
 use super::reset_file::{self, Row};
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait_all};
+use crate::cluster::{Cluster, wait_all, wait_each};
 use crate::failure::Failure;
 use crate::output::{Table, or_dash};
 use crate::{progress, time};
@@ -82,21 +82,45 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         goals.push(arguments.goal(group, target, &file)?);
     }
     let plans = wait_all(reset::plan(cluster.brokers(), &all, &goals))?;
-    let offsets: Vec<Change> = plans.iter().flat_map(|plan| plan.changes.clone()).collect();
-    for Change { topic, partition, after, wanted, .. } in &offsets {
+    for Change { topic, partition, after, wanted, .. } in plans.iter().flat_map(|plan| &plan.changes) {
         if let Some(wanted) = wanted {
             progress::note(format!("warning: {topic}:{partition} has no offset {wanted}; the nearest is {after}"));
         }
     }
-    if arguments.execute {
-        wait_all(reset::commit(cluster.brokers(), &plans))?;
-    }
-    let reset = Reset { executed: arguments.execute, offsets };
+
+    let (offsets, failure) = if arguments.execute {
+        commit(&mut cluster, plans)
+    } else {
+        (plans.into_iter().flat_map(|plan| plan.changes).collect(), None)
+    };
     if !arguments.execute && !arguments.export && !global.json {
         progress::note("nothing was changed: add --execute to commit these offsets");
     }
-    let several = arguments.groups.len() > 1;
-    global.output().emit(&reset, |reset| if arguments.export { csv(reset, several) } else { text_of(reset) })
+
+    if failure.is_none() || !offsets.is_empty() {
+        let reset = Reset { executed: arguments.execute, offsets };
+        let several = arguments.groups.len() > 1;
+        global.output().emit(&reset, |reset| if arguments.export { csv(reset, several) } else { text_of(reset) })?;
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+/// Returns the changes of the groups that were reset, and the first failure among the others.
+fn commit(cluster: &mut Cluster, plans: Vec<Plan>) -> (Vec<Change>, Option<Failure>) {
+    let outcomes = wait_each(reset::commit(cluster.brokers(), &plans));
+    let mut changes = Vec::new();
+    let mut failure = None;
+    for (plan, outcome) in plans.into_iter().zip(outcomes) {
+        match outcome {
+            Ok(()) => changes.extend(plan.changes),
+            Err(refused) => failure = failure.or(Some(refused)),
+        }
+    }
+
+    if !changes.is_empty() {
+        failure = failure.map(|failure| failure.also("the groups in the output are reset, so repeat only the others"));
+    }
+    (changes, failure)
 }
 
 /// A group that the list has missed would count as new, and lose its positions.

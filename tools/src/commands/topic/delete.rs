@@ -63,11 +63,11 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     }
 
     let deleted: Vec<&str> = done.deleted.iter().map(String::as_str).collect();
-    cluster.await_topics(&deleted, |_, topic| topic.error_code != 0)?;
+    let awaited = cluster.await_topics(&deleted, |_, topic| topic.error_code != 0);
     if failed.is_none() || !done.deleted.is_empty() {
         global.output().emit(&done, text_of)?;
     }
-    failed.map_or(Ok(()), Err)
+    failed.map_or(awaited, Err)
 }
 
 /// The records of the named topics are the command's purpose. The schemas of other topics are not.

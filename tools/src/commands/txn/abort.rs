@@ -56,8 +56,10 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 
 fn by_id(cluster: &mut Cluster, id: &str) -> Result<Aborted, Failure> {
     let before = only(find::describe(cluster, &[id])?);
-    let was_running = matches!(&*before.transaction_state, "Ongoing" | "PrepareAbort");
-    wait(transactions::abort(cluster.brokers(), &before))?;
+    let fenced = wait(transactions::abort(cluster.brokers(), &before))?;
+    fenced.check(&before)?;
+
+    let was_running = fenced.aborted_start_ms.is_some() || &*before.transaction_state == "PrepareAbort";
     let state = before.transaction_state.to_string();
     Ok(Aborted::Id { transactional_id: id.to_owned(), state, was_running })
 }

@@ -37,9 +37,9 @@ async fn open_on(visit: &Visit, node: i32) -> Result<Vec<TransactionState>> {
 }
 
 pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
-    let answers = join_all(visit.client().running_nodes().await?.into_iter().map(|node| open_on(visit, node))).await;
+    let asked = join_all(visit.client().running_nodes().await?.into_iter().map(|node| open_on(visit, node)));
+    let (answers, has_coordinators) = visit.console.figures.list_at_coordinators("__transaction_state", asked).await;
     let (open, now_ms): (Vec<_>, _) = (answers.iter().flatten().flatten().collect(), crate::now_ms());
-    let has_coordinators = visit.console.figures.has_coordinators("__transaction_state").await;
     let may_abort = |id: &str| visit.may_change(Operation::Write, On::Transaction(id));
     let table = Table::new("Open transactions", &open)
         .text("Transactional id", |it| Cell::text(it.transactional_id.as_str()))
@@ -80,7 +80,8 @@ pub(crate) async fn abort(visit: &Visit) -> Result<Reply> {
             described.transaction_start_time_ms,
         ));
         let apply = async move {
-            Ok(transactions::abort(&mut client, &described).await.map(|()| Done::new("The transaction is aborted."))?)
+            transactions::abort(&mut client, &described).await?.check(&described)?;
+            Ok(Done::new("The transaction is aborted."))
         };
         Ok(Plan::new(Command::new("txn abort").operand(id), apply)
             .effect(format!("The open transaction of `{id}` is aborted, so its records never count."))

@@ -51,8 +51,8 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         async move { groups::of_node(&mut client, node).await.map_err(Problem::from) }
     });
     let shared = &visit.console.figures;
-    let (answers, figures, has_coordinators) =
-        tokio::join!(join_all(asked), shared.groups.latest(), shared.has_coordinators(OFFSETS_TOPIC));
+    let ((answers, has_coordinators), figures) =
+        tokio::join!(shared.list_at_coordinators(OFFSETS_TOPIC, join_all(asked)), shared.groups.latest());
     let totals = totals(visit, &figures);
     // The right to describe the cluster lists all groups, but describes none.
     let listed = answers.iter().flatten().flatten().filter(|it| visit.may_see(On::Group(&it.group)));
