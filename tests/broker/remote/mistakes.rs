@@ -278,3 +278,29 @@ fn a_verification_blocks_no_restore_and_can_be_cancelled() {
         node.kill9();
     });
 }
+
+#[test]
+fn a_restore_lifts_no_denial_without_consent() {
+    let dir = scratch_dir();
+    let guarded = in_dir(dir.path())
+        .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .property("allow.everyone.if.no.acl.found", true);
+    let (node, site) = one_with(guarded);
+    site.run("topic create sales.salaries");
+    site.write("sales.salaries", &numbers(0..3));
+    site.run("acl grant ANONYMOUS --topic sales.* --operation all");
+    site.run("acl deny mallory --topic sales.salaries --operation read");
+    await_cut(&site);
+
+    site.refuses("topic restore sales.salaries --as sales.old", "unknown-settings");
+    site.refuses("topic restore sales.salaries --as unguarded", "unknown-settings");
+    site.run("acl deny mallory --topic sales.old --operation read");
+    site.run("topic restore sales.salaries --as sales.old");
+    await_cut(&site);
+    drop(node);
+
+    let (_node, open) = one_with(in_dir(dir.path()));
+    open.refuses("cluster restore", "this cluster has no authorizer");
+    open.run("cluster restore --accept unknown-settings");
+    assert_eq!(open.read("sales.salaries", 0), numbers(0..3));
+}

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `wanted`, `search`, `inspect` | find the newest cut that fits the request, its losses, and a whole one to offer instead |
 //! | `prepare`, `inherit`, `omissions` | adapt it to this cluster, and name what it lacks |
-//! | `losses` | finds the losses that need the operator's consent |
+//! | `losses`, `rules` | find the losses that need the operator's consent |
 //! | `finish` | creates the topics and groups; each partition's leader then takes its list from the seed |
 //! | `outcome` | reports what `finish` had to leave out |
 
@@ -17,6 +17,7 @@ mod losses;
 pub(super) mod omissions;
 mod outcome;
 mod prepare;
+mod rules;
 mod search;
 mod wanted;
 
@@ -110,6 +111,7 @@ impl<S: Site> Lead<S> {
 
         remarks.extend(found.choice.clone());
         losses.extend(self.losses_of_groups(&found.point).await?);
+        losses.extend(rules::unenforced(&found.point, &wanted.scope, &site.image(), &site.settings()));
 
         // This cluster's own cuts name only objects on which it relies already.
         if site.image().remote.owner != Some(found.file.owner) {

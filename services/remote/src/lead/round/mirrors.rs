@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use thalweg_messages::link::{Bounds, Cut, CutKind, CutStep, Stage};
-use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic};
+use thalweg_model::metadata::{ClusterImage, Link, Mirror, MirrorPartition, Topic};
 use thalweg_raft_types::GroupId;
 use thalweg_service::cluster::Cluster;
 use thalweg_service::cut::{Covers, ask};
@@ -76,14 +76,25 @@ fn mark_without_cut(draft: &mut Draft, link: &Link) {
     for (topic, mirror) in draft.image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage != Stage::Promoted) {
         draft.loose.insert(topic.name.to_string());
         for (info, known) in topic.partitions.iter().zip(&mirror.partitions) {
-            if let Some(stop) = &known.stop
-                && let Some(wanted) = draft.wanted.get_mut(&info.group)
-            {
-                wanted.stale =
-                    Some(Stale { as_of_ms: None, reason: format!("its link has stopped copying it: {stop}") });
+            let Some(wanted) = draft.wanted.get_mut(&info.group) else { continue };
+            if let Some(reason) = incompleteness(mirror.stage, known, wanted.bounds.end.offset) {
+                wanted.stale = Some(Stale { as_of_ms: None, reason });
             }
         }
     }
+}
+
+/// The reason that a copy up to `end` is no state of its source.
+fn incompleteness(stage: Stage, known: &MirrorPartition, end: i64) -> Option<String> {
+    if let Some(stop) = &known.stop {
+        return Some(format!("its link has stopped copying it: {stop}"));
+    }
+    if stage == Stage::Returning {
+        return Some("a failback is in progress".to_owned());
+    }
+
+    let needed_end = known.recopy_end.unwrap_or(0).max(known.may_skip_to);
+    (end < needed_end).then(|| "its link has not finished copying it".to_owned())
 }
 
 async fn await_cut(cluster: &impl Cluster, draft: &Draft, link: &Link) -> Result<Cut, Trouble> {
@@ -163,5 +174,18 @@ fn adopt_offsets(draft: &mut Draft, link: &Link, cut: &Cut) {
     let covers = Covers::new(cut, link);
     for (topic, _) in mirrors(&draft.image, link).filter(|(topic, _)| draft.topics.contains_key(&*topic.name)) {
         covers.adopt_offsets(topic, &mut draft.groups, &draft.local_positions, &|_| true);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mirror_is_stale_until_its_first_or_new_copy_has_finished() {
+        let first = MirrorPartition { may_skip_to: 5, ..MirrorPartition::default() };
+        let again = MirrorPartition { recopy_end: Some(9), ..first.clone() };
+        let stale_ends = |known| (0..20).filter(|end| incompleteness(Stage::Following, known, *end).is_some()).count();
+        assert_eq!([&first, &again].map(stale_ends), [5, 9]);
     }
 }
