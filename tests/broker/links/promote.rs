@@ -160,3 +160,18 @@ fn a_drill_leaves_everything_as_it_was() {
     east.write("orders", &numbers(0..1));
     west.await_equal(&east, "orders", 0);
 }
+
+#[test]
+fn a_promotion_takes_the_last_settings_and_empty_partitions() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create orders -p 1");
+    west.mirror(&east);
+    east.run("topic alter orders --set max.message.bytes=2000000");
+    west.says("topic describe orders", "2000000");
+
+    east.run("topic alter orders --set max.message.bytes=3000000");
+    east.run("topic add-partitions orders --to 3");
+    west.run("link promote east --quiet 0s");
+    let described = west.run("topic describe orders");
+    assert!(described.contains("3000000") && described.contains("3 partitions"), "{described}");
+}

@@ -14,6 +14,7 @@ use super::plan::{self, Skip};
 use crate::life::is_other_topic;
 use crate::limits::{DISCOVERY_INTERVAL, SETTINGS_INTERVAL};
 use crate::remote::{self, FenceOrder, LATEST};
+use crate::status::View;
 use crate::{Error, Resource, Result, SettingsError, Site, SourceCluster as _, level};
 
 /// A mirror that is being copied, with its source.
@@ -100,7 +101,9 @@ async fn follow_listing<S: Site>(
         outcome = outcome.and(readmit_unfenced(lead, link, roles).await);
     }
     if with_settings {
-        lead.note(Problem::TopicSettings, follow_settings(lead, &copied).await);
+        let named: Vec<_> = copied.iter().map(|(local, topic)| (*local, topic.name.as_str())).collect();
+        let outcome = follow_settings(lead, &named).await;
+        lead.note(Problem::TopicSettings, outcome.and_then(|failure| failure.map_or(Ok(()), Err)));
     }
     outcome
 }
@@ -186,18 +189,30 @@ async fn lift_stale_fences<S: Site>(lead: &Lead<S>, roles: &Roles) -> Result<()>
     FenceOrder::new(&link, &stale, Some(roles), MetadataVersion(image.version), false).send(&lead.control, &link).await
 }
 
-async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>]) -> Result<()> {
-    let names: Vec<&str> = copied.iter().map(|(_, topic)| topic.name.as_str()).collect();
+/// Copies the settings of a promotion's sealed mirrors once more. Returns a failure that a repetition may avoid.
+pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Option<String> {
+    if !lead.link.spec.follows.settings {
+        return None;
+    }
+
+    let sealed: Vec<_> = view.in_stage(Stage::Sealed).iter().map(|seen| (seen.topic, seen.source_name)).collect();
+    let error = follow_settings(lead, &sealed).await.err().filter(|error| !remote::is_final(error))?;
+    Some(format!("for {}", Problem::TopicSettings.line(&error.to_string())))
+}
+
+/// Takes mirrors with their names at the source. Returns the first failure of a single one.
+async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[(&Topic, &str)]) -> Result<Option<Error>> {
+    let names: Vec<&str> = copied.iter().map(|(_, name)| *name).collect();
     let all = lead.control.settings(Resource::Topic, &names).await?;
     let config = lead.site.settings();
 
     let mut commands = Vec::new();
     let mut failure = None;
-    for (local, topic) in copied {
-        let mut settings = match all.get(&topic.name) {
-            Some(Ok(settings)) => plan::settings(&lead.link, &config, &topic.name, settings).0,
+    for &(local, source_name) in copied {
+        let mut settings = match all.get(source_name) {
+            Some(Ok(settings)) => plan::settings(&lead.link, &config, source_name, settings).0,
             Some(Err(error)) => {
-                failure.get_or_insert_with(|| Error::Unavailable(format!("`{}`: {error}", topic.name)));
+                failure.get_or_insert_with(|| Error::Unavailable(format!("`{source_name}`: {error}")));
                 // A topic that has returned has settings which somebody has chosen for it.
                 match (error, local.mirror.as_deref()) {
                     (SettingsError::Refused(_), Some(mirror)) if !mirror.has_returned => {
@@ -226,7 +241,7 @@ async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>]) -> Resu
     }
 
     submit(lead, commands).await?;
-    failure.map_or(Ok(()), Err)
+    Ok(failure)
 }
 
 async fn submit<S: Site>(lead: &Lead<S>, commands: Vec<Command>) -> Result<()> {

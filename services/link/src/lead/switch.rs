@@ -5,7 +5,7 @@ use thalweg_model::metadata::{ClusterLevel, LinkChange};
 use thalweg_service::tasks::unless;
 
 use super::inspect::inspect;
-use super::{Lead, commits, cuts, entries, positions};
+use super::{Lead, commits, cuts, discover, entries, positions};
 use crate::life::{Action, Event, Life};
 use crate::limits::{DRAIN_INTERVAL, OFFSETS_INTERVAL, SWITCH_INTERVAL};
 use crate::status::View;
@@ -85,7 +85,7 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
                 tracing::info!(link = run.name(), %error, "the ties of a promotion's last commits stay unknown");
             }
             let unfinished_commits = commits::carry_last(lead).await;
-            let unfinished_entries = entries::follow(lead).await;
+            let unfinished_entries = entries::follow(lead).await.or(discover::carry_last(lead, view).await);
             Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries).or(unfinished_commits))
         }
         Action::LowerPositions(ends) => {

@@ -136,12 +136,12 @@ impl Obstacle {
             }
         }
 
+        // Empty partitions count too, because their number decides where a key goes.
+        if link.spec.follows.partitions && theirs.len() > own.len() {
+            return Some(Self::MissingPartitions(topic));
+        }
         if theirs.iter().skip(own.len()).any(|partition| partition.end != Some(0)) {
-            return Some(if link.spec.follows.partitions {
-                Self::MissingPartitions(topic)
-            } else {
-                Self::IgnoredPartitions(topic)
-            });
+            return Some(Self::IgnoredPartitions(topic));
         }
         for (index, status) in own.iter().enumerate() {
             let partition = status.partition;

@@ -1,11 +1,12 @@
 //! The positions that a switch could not set. The link stores them, shows them in its status, and sets them later.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{GroupOffsets, LinkState, LinkStatus, Problem, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Topic};
+use thalweg_service::cut::NODE_ANSWER_TIME_MAX;
 use thalweg_service::tasks::unless;
-use uuid::Uuid;
 
 use super::book::Book;
 use super::decide::{Targets, promoted};
@@ -14,10 +15,11 @@ use crate::lead::Lead;
 use crate::life::is_other_topic;
 use crate::status::View;
 use crate::{Record, Result, Site, SourceCluster};
-use thalweg_service::cut::NODE_ANSWER_TIME_MAX;
 
 /// The status names this many groups.
 const NAMED_MAX: usize = 20;
+/// The record has this much of a failure for each topic.
+const FAILURE_CHARS_MAX: usize = 160;
 
 /// Describes the debts in the link's record, or the reason that they are unknown. `None` without any.
 pub(crate) async fn stored_debts(site: &impl Site, link: &Link) -> Option<String> {
@@ -27,7 +29,7 @@ pub(crate) async fn stored_debts(site: &impl Site, link: &Link) -> Option<String
     }
 
     match unless(site.sleep(NODE_ANSWER_TIME_MAX), Record::Positions.load::<Books>(site, link.id)).await {
-        Some(Ok(books)) => books.and_then(|books| describe([&books.consumers, &books.shares], books.unread.as_deref())),
+        Some(Ok(books)) => books.and_then(|books| describe([&books.consumers, &books.shares], &books.unread)),
         Some(Err(error)) => Some(format!("unknown, because their record cannot be read: {error}")),
         None => Some("unknown, because their record cannot be read in time".to_owned()),
     }
@@ -40,40 +42,77 @@ pub(crate) async fn add_stored_debts(site: &impl Site, link: &Link, status: &mut
     }
 }
 
-/// Whether a promotion's topics still lack what its source has not given. A failback needs consent to give that up.
-fn awaits_groups(image: &ClusterImage, link: &Link) -> bool {
-    let mut mirrors = image.mirrors(&link.spec.name);
-    let has_promoted = mirrors.any(|(topic, mirror)| {
-        mirror.stage == Stage::Sealed || mirror.stage == Stage::Promoted && !topic.succession.has_failed_over
-    });
-    has_promoted && link.state != LinkState::Turned
-}
+/// The topics whose promotion could not read all of the source's groups, by their names here, with that failure.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Unread(BTreeMap<String, String>);
 
-/// Whether a read of the source's groups has covered the whole promotion. A deleted topic takes its positions along.
-pub(super) async fn has_read_all(source: &impl SourceCluster, view: &View) -> bool {
-    if !view.in_stage(Stage::Sealed).is_empty() {
-        return false;
+impl Unread {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
-    let source_of =
-        |topic: &Topic| Some((view.link.source_name(&topic.name).to_owned(), topic.mirror.as_ref()?.source_id));
-    let wanted: Vec<(String, Uuid)> = promoted(&view.image, &view.link).filter_map(source_of).collect();
-    let names: Vec<&str> = wanted.iter().map(|(name, _)| name.as_str()).collect();
-    let Ok(found) = source.topics(Some(&names)).await else { return false };
+    pub(super) fn has(&self, topic: &str) -> bool {
+        self.0.contains_key(topic)
+    }
 
-    let ids: BTreeMap<&str, Uuid> = found.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
-    let is_there =
-        |(name, id): &(String, Uuid)| ids.get(name.as_str()).is_some_and(|found| !is_other_topic(*found, *id));
-    !wanted.is_empty() && wanted.iter().all(is_there)
+    /// Notes the last read of a promotion.
+    pub(super) fn note_last_read(&mut self, view: &View, failure: Option<&str>) {
+        for seen in view.in_stage(Stage::Sealed) {
+            match failure {
+                Some(failure) => self.0.insert(seen.status.name.clone(), format!("{failure:.FAILURE_CHARS_MAX$}")),
+                None => self.0.remove(&seen.status.name),
+            };
+        }
+    }
+
+    /// Notes a round that has read and written all groups. A topic that the source has deleted took its positions along.
+    pub(super) async fn note_whole_round(
+        &mut self,
+        source: &impl SourceCluster,
+        view: &View,
+        withheld: &BTreeSet<&str>,
+    ) {
+        let carried =
+            promoted(&view.image, &view.link).filter(|topic| self.has(&topic.name) && !withheld.contains(&*topic.name));
+        let carried: BTreeMap<&str, &Topic> =
+            carried.map(|topic| (view.link.source_name(&topic.name), topic)).collect();
+        if carried.is_empty() {
+            return;
+        }
+
+        let names: Vec<&str> = carried.keys().copied().collect();
+        for found in source.topics(Some(&names)).await.unwrap_or_default() {
+            let Some(topic) = carried.get(found.name.as_str()) else { continue };
+            if topic.mirror.as_ref().is_some_and(|mirror| !is_other_topic(found.id, mirror.source_id)) {
+                self.0.remove(&*topic.name);
+            }
+        }
+    }
+
+    /// Forgets the topics that are deleted, failed over or copied again. A failback needs consent to give up the others.
+    fn prune(&mut self, image: &ClusterImage, link: &Link) {
+        self.0.retain(|name, _| {
+            let Some(topic) = image.topic(name).filter(|_| link.state != LinkState::Turned) else { return false };
+            match topic.mirror.as_ref().map(|mirror| mirror.stage) {
+                Some(Stage::Sealed) => true,
+                Some(Stage::Promoted) => !topic.succession.has_failed_over,
+                _ => false,
+            }
+        });
+    }
 }
 
-fn describe(books: [&Book; 2], unread: Option<&str>) -> Option<String> {
+fn describe(books: [&Book; 2], unread: &Unread) -> Option<String> {
     let groups: Vec<&String> = books.iter().flat_map(|book| book.owed.keys()).collect();
     let mut parts: Vec<String> = groups.iter().take(NAMED_MAX).map(|group| format!("group `{group:.100}`")).collect();
     if groups.len() > NAMED_MAX {
         parts.push(format!("{} further groups", groups.len() - NAMED_MAX));
     }
-    parts.extend(unread.map(|failure| format!("the groups that the source did not give at the promotion ({failure})")));
+    if let Some((topic, failure)) = unread.0.first_key_value() {
+        let others = if unread.0.len() > 1 { " and other topics" } else { "" };
+        parts
+            .push(format!("the groups that the source did not give at the promotion of `{topic}`{others} ({failure})"));
+    }
 
     (!parts.is_empty()).then(|| parts.join(", "))
 }
@@ -113,8 +152,8 @@ impl Positions {
         self.pairings.retain(|topic, _| image.topic(topic).is_some());
         self.renewal_due.retain(|topic, _| image.topic(topic).is_some());
 
-        if !lead.current().is_some_and(|link| awaits_groups(&image, &link)) {
-            self.unread = None;
+        if let Some(link) = lead.current() {
+            self.unread.prune(&image, &link);
         }
 
         let mut failure = None;
@@ -127,7 +166,7 @@ impl Positions {
     }
 
     fn tell_debts<S: Site>(&self, lead: &Lead<S>, failure: Option<String>) {
-        let debts = describe([&self.consumers.book, &self.shares.book], self.unread.as_deref());
+        let debts = describe([&self.consumers.book, &self.shares.book], &self.unread);
         let parts: Vec<String> = debts.into_iter().chain(failure).collect();
         lead.tell(Problem::OwedOffsets, (!parts.is_empty()).then(|| parts.join("; ")));
     }

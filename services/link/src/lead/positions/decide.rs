@@ -1,6 +1,6 @@
 //! Decides which of the source's positions a group gets in this cluster. Sans-IO.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use thalweg_client::metadata;
@@ -10,7 +10,7 @@ use thalweg_service::cluster::{ResetRule, TopicOffsets};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
-use super::Read;
+use super::{Read, Unread};
 use crate::life::is_other_topic;
 use crate::status::View;
 
@@ -166,9 +166,11 @@ impl Targets {
     }
 
     /// For positions that a promotion could not read. They replace the link's earlier ones, also higher ones.
-    pub(super) fn follow_in_promoted(&mut self, link: &Link) {
-        for target in self.topics.values_mut().filter(|target| target.is_promoted) {
-            target.rule = rule_in_mirrors(link);
+    pub(super) fn follow_in(&mut self, unread: &Unread, link: &Link) {
+        for (topic, target) in &mut self.topics {
+            if target.is_promoted && unread.has(topic) {
+                target.rule = rule_in_mirrors(link);
+            }
         }
     }
 
@@ -185,14 +187,17 @@ impl Targets {
         self.topics.get(topic).is_some_and(Target::is_original)
     }
 
-    /// Whether a promoted topic cannot take one of these positions, because its shared end is unknown.
-    pub(super) fn withholds_any_of(&self, read: &Read) -> bool {
-        let mut topics = read.consumers.values().chain(read.shares.values()).flatten();
-        topics.any(|(topic, offsets)| {
-            let target = self.names.get(topic).and_then(|name| self.topics.get(name));
-            let Some(target) = target.filter(|target| target.is_promoted) else { return false };
-            target.ends.iter().zip(0..).any(|(end, index)| end.is_none() && offsets.contains_key(&index))
-        })
+    /// The topics that cannot take one of these positions, because the end of their shared records is unknown.
+    pub(super) fn withheld_from(&self, read: &Read) -> BTreeSet<&str> {
+        let mut withheld = BTreeSet::new();
+        for (source_name, offsets) in read.consumers.values().chain(read.shares.values()).flatten() {
+            let Some(name) = self.names.get(source_name) else { continue };
+            let ends = self.topics.get(name).map_or(&[][..], |target| &target.ends);
+            if ends.iter().zip(0..).any(|(end, index)| end.is_none() && offsets.contains_key(&index)) {
+                withheld.insert(name.as_str());
+            }
+        }
+        withheld
     }
 
     pub(super) fn wanted_by_all(&self, source: &GroupOffsets) -> GroupOffsets {

@@ -28,6 +28,7 @@ use thalweg_service::cut::Covers;
 use self::book::{Book, remember_all, take_topics};
 pub(crate) use self::brought::{Brought, withhold};
 use self::carrier::{Carrier, Outcome};
+use self::debts::Unread;
 pub(crate) use self::debts::{add_stored_debts, stored_debts};
 use self::decide::{Pairing, Targets};
 use self::echoes::Echoes;
@@ -68,8 +69,7 @@ pub(super) struct Positions {
     /// The coordinators record the positions' writers, as they do from cluster level 7 on.
     has_writers: bool,
     brought: Brought,
-    /// The failure of a promotion's last read, until a later round has carried all groups.
-    unread: Option<String>,
+    unread: Unread,
 }
 
 /// By the name of the topic in this cluster.
@@ -84,8 +84,8 @@ struct Books {
     pairings: Pairings,
     #[serde(default, skip_serializing_if = "Brought::is_empty")]
     brought: Brought,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    unread: Option<String>,
+    #[serde(default, skip_serializing_if = "Unread::is_empty")]
+    unread: Unread,
 }
 
 impl Read {
@@ -229,8 +229,8 @@ async fn round<S: Site>(
         Err(error) if lead.has_prefix() => return Err(error),
         Err(_) => {}
     }
-    if positions.unread.is_some() && view.image.level >= ClusterLevel::SAFEGUARDS {
-        targets.follow_in_promoted(&view.link);
+    if view.image.level >= ClusterLevel::SAFEGUARDS {
+        targets.follow_in(&positions.unread, &view.link);
     }
     targets.withhold_unshared(&view, &source_topics);
     shared.limit(&mut targets, &view, &source_topics);
@@ -243,9 +243,8 @@ async fn round<S: Site>(
     }
 
     let outcome = positions.carry(lead, &committed.consumers, &committed.shares, &targets).await;
-    let is_whole = read.failure.is_none() && outcome.failed.is_empty() && !targets.withholds_any_of(&read);
-    if positions.unread.is_some() && is_whole && debts::has_read_all(source, &view).await {
-        positions.unread = None;
+    if !positions.unread.is_empty() && read.is_whole() && outcome.failed.is_empty() {
+        positions.unread.note_whole_round(source, &view, &targets.withheld_from(&read)).await;
     }
     positions.save(lead).await?;
     outcome.failure().map_or(Ok(()), |failure| Err(Error::Unavailable(failure)))
@@ -266,10 +265,7 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
     let mut targets = Targets::default();
     targets.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
 
-    // This read says nothing about the topics of an earlier promotion.
-    if read.failure.is_some() || view.in_stage(Stage::Promoted).is_empty() {
-        positions.unread.clone_from(&read.failure);
-    }
+    positions.unread.note_last_read(view, read.failure.as_deref());
     lead.tell(Problem::SilentCoordinators, None);
 
     let owed = positions.carry_or_owe(lead, &read.consumers, &read.shares, &targets.remembered()).await;
@@ -286,7 +282,7 @@ impl Default for Positions {
             pairings: Pairings::new(),
             renewal_due: BTreeMap::new(),
             brought: Brought::default(),
-            unread: None,
+            unread: Unread::default(),
             has_writers: false,
         }
     }
