@@ -179,6 +179,7 @@ fn lower_modules_use_no_higher_ones() {
                 "config",
                 "selection",
                 "metadata",
+                "space_rules",
             ],
         ),
         ("broker/replica/src", &["errors", "settings", "orders", "partition", "shards", "replication"]),

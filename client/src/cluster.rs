@@ -48,7 +48,8 @@ impl Cluster {
     }
 
     /// The same cluster without connections, for another thread.
-    pub(crate) fn fork(&self) -> Self {
+    #[must_use]
+    pub fn fork(&self) -> Self {
         let (connector, bootstrap, brokers) = (self.connector.clone(), self.bootstrap.clone(), self.brokers.clone());
         Self { connector, timeout: self.timeout, bootstrap, brokers, any: None, nodes: HashMap::new() }
     }

@@ -1,6 +1,7 @@
 //! Topics, leaders and addresses from a Metadata response. Sans-IO.
 
 use std::collections::BTreeMap;
+use std::ops::{Bound, RangeBounds};
 
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
@@ -127,11 +128,18 @@ impl Topic {
     }
 }
 
-/// Whether a topic has this many partitions, each with a leader: it can be written to.
-pub fn is_ready(topic: &MetadataResponseTopic, partitions: usize) -> bool {
-    topic.error_code == 0
-        && topic.partitions.len() >= partitions
-        && topic.partitions.iter().all(|partition| partition.leader_id.0 >= 0)
+/// Whether a topic has these partitions, each with a leader. A user who may not see the topic has nothing to wait for.
+pub fn is_ready(topic: &MetadataResponseTopic, partitions: impl RangeBounds<i32>) -> bool {
+    if topic.error_code == ErrorCode::TopicAuthorizationFailed.code() {
+        return true;
+    }
+    let has_all = match partitions.end_bound() {
+        Bound::Excluded(end) => topic.partitions.len() >= end.unsigned_abs() as usize,
+        Bound::Included(last) => topic.partitions.len() > last.unsigned_abs() as usize,
+        Bound::Unbounded => !topic.partitions.is_empty(),
+    };
+    let mut wanted = topic.partitions.iter().filter(|partition| partitions.contains(&partition.partition_index));
+    topic.error_code == 0 && has_all && wanted.all(|partition| partition.leader_id.0 >= 0)
 }
 
 /// Kafka writes -1 for "there is none".

@@ -12,7 +12,9 @@ use crate::link::{LinkReply, LinkRequest};
 use crate::quarantine::{QuarantineReply, QuarantineRequest};
 use crate::relay::{Relay, Relayed};
 use crate::remote::{StoreReply, StoreRequest};
+use crate::space::{SpaceContents, SpaceList, SpaceReport, SpaceRequest};
 use crate::spared::{SparedItem, SparedRequest};
+use crate::usage::{UsageReply, UsageRequest};
 
 pub const API_KEY: i16 = 20_000;
 pub const VERSION: i16 = 0;
@@ -125,6 +127,13 @@ pub enum AdminRequest {
     Quarantine(QuarantineRequest),
     /// Deletes `_schemas`, which DeleteTopics refuses.
     DeleteSchemas,
+    Space(SpaceRequest),
+    Usage(UsageRequest),
+    /// Sets a consumer group's offsets, by topic and partition, and fences the members that read those topics.
+    ResetGroup {
+        group: String,
+        offsets: BTreeMap<String, BTreeMap<i32, i64>>,
+    },
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -151,6 +160,10 @@ pub enum AdminReply {
     Relayed(Relayed),
     Spared(Vec<SparedItem>),
     Quarantine(QuarantineReply),
+    Spaces(SpaceList),
+    SpaceContents(SpaceContents),
+    Space(Box<SpaceReport>),
+    Usage(UsageReply),
     /// Kafka's error code, and the reason.
     Refused {
         code: i16,

@@ -32,16 +32,18 @@ pub const CATEGORIES: &[&str] = &[
     "link",
     "backup",
     "connector",
+    "space",
 ];
 
 /// All actions.
 #[rustfmt::skip]
 pub const ACTIONS: &[&str] = &[
     "login.sasl", "login.tls", "login.http", "access.deny",
-    "topic.create", "topic.delete", "topic.add_partitions", "topic.delete_records",
+    "topic.create", "topic.delete", "topic.add_partitions", "topic.delete_records", "topic.invalid_records",
+    "space.set", "space.delete",
     "config.alter", "config.replace", "acl.create", "acl.delete", "user.set", "user.delete",
     "token.create", "token.renew", "token.expire", "quota.alter",
-    "group.delete", "group.set_offsets", "group.delete_offsets", "group.remove_member",
+    "group.delete", "group.set_offsets", "group.rewind", "group.delete_offsets", "group.remove_member",
     "group.initialize_state", "group.write_state", "group.delete_state",
     "partition.reassign", "partition.move", "partition.elect", "partition.recover", "partition.release",
     "quarantine.read", "quarantine.offer", "quarantine.delete",

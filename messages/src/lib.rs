@@ -4,6 +4,7 @@
 
 pub mod admin;
 pub mod audit;
+pub mod dead_letters;
 pub mod diagnostics;
 pub mod imported_keys;
 pub mod link;
@@ -12,5 +13,7 @@ pub mod pattern;
 pub mod quarantine;
 pub mod relay;
 pub mod remote;
+pub mod space;
 pub mod spared;
 pub mod topics;
+pub mod usage;

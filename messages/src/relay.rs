@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 pub const EXPECTED_OFFSET_TAG: i32 = 10_000;
 /// The tag of the id (16 bytes) that a partition's topic must have in OffsetCommit. Another gives UNKNOWN_TOPIC_ID.
 pub const EXPECTED_TOPIC_TAG: i32 = 10_001;
+/// The tag under which a coordinator reports the offset that a commit replaces, and the new one (two int64). The
+/// handler takes it out of the response, for the audit log.
+pub const REPLACED_OFFSET_TAG: i32 = 10_002;
 
 /// The expected offset of a partition without a commit.
 pub const NO_OFFSET: i64 = -1;

@@ -32,7 +32,7 @@ pub trait RegistryHook: Schemas {
     /// Whether a batch has valid ids by what the node has in memory, and needs no other check. A core can call it.
     fn accepts(&self, topic: &str, rules: SchemaRules, records: &[u8]) -> bool;
     /// Decides on the registry's threads and decoders. `bytes_max` limits the decompressed batch.
-    fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), ProduceRejection>>;
+    fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), InvalidBatch>>;
     /// The live versions whose records lie before an offset of `_schemas`. `None` if the node cannot read the topic.
     fn versions_before(&self, end_offset: i64) -> LocalBoxFuture<'static, Option<Vec<SparedItem>>>;
     fn figures(&self) -> RegistryFigures;
@@ -74,6 +74,21 @@ pub struct Batch {
     pub topic: Arc<str>,
     pub rules: SchemaRules,
     pub records: Bytes,
+}
+
+/// A batch that has failed its validation, or that could not be checked.
+pub struct InvalidBatch {
+    /// For the producer. Its messages can quote a record.
+    pub rejection: ProduceRejection,
+    /// For logs and accounts. It names the field, and quotes no value.
+    pub reason: String,
+}
+
+impl From<ProduceRejection> for InvalidBatch {
+    /// For a rejection that concerns the batch as a whole.
+    fn from(rejection: ProduceRejection) -> Self {
+        Self { reason: rejection.message.clone(), rejection }
+    }
 }
 
 /// The time that a core may spend on a request's batches whose decompressed size it cannot foresee.

@@ -18,6 +18,7 @@ mod rust;
 mod sasl;
 mod schemas;
 mod share;
+mod spaces;
 mod streams;
 mod telemetry;
 mod tls;
@@ -207,6 +208,14 @@ fn client_telemetry() {
 #[test]
 fn java_client() {
     external("java-client", 156, &[JAVA, MAVEN], || java_jars().java("thalweg.clients.Main"));
+}
+
+#[test]
+#[ignore = "long form: .ci/full java"]
+fn admin_clients_show_the_sentence_of_a_violation() {
+    if have("spaces", &[JAVA, MAVEN, PYTHON]) {
+        spaces::run(&java_jars());
+    }
 }
 
 /// What it asks in old versions, it is answered as ever.

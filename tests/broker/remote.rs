@@ -52,7 +52,7 @@ fn options() -> Options {
     ])
 }
 
-fn in_dir(dir: &Path) -> Options {
+pub fn in_dir(dir: &Path) -> Options {
     options().property("thalweg.remote.url", format!("file://{}", dir.display()))
 }
 
@@ -127,7 +127,7 @@ fn local_bytes(node: &Broker, topic: &str) -> u64 {
 
 /// Waits for a cut that was taken after this call.
 #[track_caller]
-fn await_cut(site: &Site) {
+pub fn await_cut(site: &Site) {
     let began = std::time::Instant::now();
     eventually(|| {
         let (waited, status) = (began.elapsed(), site.try_run("remote status --json")?);

@@ -8,7 +8,7 @@ pub(crate) use thalweg_tools_base::global::{Global, Source, Sources};
 use crate::commands::access::{acl, quota, role, token, user};
 use crate::commands::{
     apply, audit, cert, cluster, completion, config, consume, debug, drive, elect, group, host, kubernetes, link, log,
-    manual, node, produce, profile, quarantine, reassign, remote, schema, top, topic, txn,
+    manual, node, produce, profile, quarantine, reassign, remote, schema, space, top, topic, txn, usage,
 };
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
@@ -48,7 +48,7 @@ impl Cli {
 }
 
 /// Commands that destroy something, with their aliases.
-const HARMFUL: [&str; 15] = [
+const HARMFUL: [&str; 16] = [
     "abort",
     "decommission",
     "delete",
@@ -61,6 +61,7 @@ const HARMFUL: [&str; 15] = [
     "recover",
     "revoke",
     "rm",
+    "skip",
     "trim",
     "trim-prefix",
     "unassign",
@@ -91,7 +92,7 @@ pub(crate) enum Command {
     Consume(consume::Arguments),
     /// Schemas: list, show, register, check, compare, delete, export, import
     Schema(schema::Arguments),
-    /// Groups: list, describe, lag, reset offsets, delete
+    /// Groups: list, describe, lag, reset offsets, skip a record, retry dead letters, delete
     #[command(subcommand)]
     Group(group::Command),
     /// Transactions: list, describe, abort, find hanging ones
@@ -135,7 +136,12 @@ pub(crate) enum Command {
     /// Rate limits of users, clients and addresses
     #[command(subcommand)]
     Quota(quota::Command),
-    /// Bring topics, users, rules, quotas and schemas to what a file says
+    /// Spaces: a team's prefix, with its owner, bounds and budgets
+    #[command(subcommand)]
+    Space(space::Command),
+    /// Bytes written, read and stored by each space and user; unused topics
+    Usage(usage::Arguments),
+    /// Bring spaces, topics, users, rules, quotas and schemas to what a file says
     Apply(apply::Arguments),
     /// Print the cluster's file for `apply`
     Export(apply::export::Arguments),

@@ -54,6 +54,12 @@ mod schema_records;
 mod schema_transfer;
 #[path = "cli/security.rs"]
 mod security;
+#[path = "cli/teams/accounts.rs"]
+mod teams_accounts;
+#[path = "cli/teams/retries.rs"]
+mod teams_retries;
+#[path = "cli/teams/spaces.rs"]
+mod teams_spaces;
 #[path = "cli/tls_properties.rs"]
 mod tls_properties;
 #[path = "cli/topics.rs"]

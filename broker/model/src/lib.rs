@@ -14,6 +14,7 @@ pub mod own_topics;
 pub mod quota;
 pub mod security;
 pub mod selection;
+pub mod space_rules;
 pub mod state_memory;
 
 pub use core_id::CoreId;

@@ -320,6 +320,15 @@ pub const HANG_UP_NOTICED_AFTER: Duration = Duration::from_secs(5);
 /// Coordinator deadlines, such as session expiry, may fire this much late, so that they are handled in batches.
 pub const DEADLINE_INTERVAL_MIN: Duration = Duration::from_millis(5);
 
+/// The spaces of a cluster.
+pub const SPACES_MAX: usize = 2_000;
+/// The labels, the defaults and the bounds of one space, each.
+pub const SPACE_ENTRIES_MAX: usize = 64;
+/// A space's owner and contact, and each key and value of its labels, defaults and bounds.
+pub const SPACE_TEXT_MAX_BYTES: usize = 256;
+/// Interval between measurements of the spaces that have a budget of bytes.
+pub const SPACE_MEASURE_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Interval between checks for idle connections and fetch sessions.
 pub const HOUSEKEEPING_INTERVAL: Duration = Duration::from_millis(500);
 

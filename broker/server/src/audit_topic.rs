@@ -124,7 +124,7 @@ impl Core {
     async fn create_audit_topic(&self) -> Result<(), Refused> {
         let settings = &self.shared.config.audit;
         let mut placer = Placer::new(self, &self.image());
-        let factor = creation::default_factor(&self.shared.config, &placer, TOPIC);
+        let factor = creation::default_factor(&self.shared.config, &self.image(), &placer, TOPIC);
         let assignments = creation::assign(&mut placer, None, Stream::ALL.len(), factor)?;
         let topic = NewTopic {
             name: TOPIC.to_owned(),

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_cluster::balance::Placer;
 use thalweg_cluster::controller::{ControllerError, LOG_TOPIC, propose};
 use thalweg_cluster::leadership::leaders;
-use thalweg_model::config::Config;
+use thalweg_messages::space::{PARTITIONS, REPLICAS};
+use thalweg_model::config::{Config, alter};
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::limits::FAULT_TOLERANT_COPIES;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Topic};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, SpaceInfo, Topic};
 use thalweg_model::own_topics::OwnTopic;
+use thalweg_model::space_rules::TopicRules;
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
@@ -40,9 +42,56 @@ impl NewTopic {
     }
 }
 
+/// The number of partitions of a topic whose creator names none.
+pub fn default_partitions(config: &Config, image: &ClusterImage, name: &str) -> usize {
+    default_of_space(image, name, PARTITIONS).unwrap_or(config.num_partitions)
+}
+
 /// The replication factor of a topic whose creator names none.
-pub fn default_factor(config: &Config, placer: &Placer, name: &str) -> usize {
-    config.replication_factor_of(name).among(placer.cluster_size())
+pub fn default_factor(config: &Config, image: &ClusterImage, placer: &Placer, name: &str) -> usize {
+    default_of_space(image, name, REPLICAS)
+        .unwrap_or_else(|| config.replication_factor_of(name).among(placer.cluster_size()))
+}
+
+pub(crate) fn default_of_space(image: &ClusterImage, name: &str, key: &str) -> Option<usize> {
+    image.spaces.of(name)?.space.default_count(key)
+}
+
+/// Gives a new topic its space's default settings, and checks it against the space's bounds and budget. Every topic
+/// that a client causes passes here. `config` includes the dynamic settings.
+pub fn admit(config: &Config, image: &ClusterImage, mut topic: NewTopic) -> Result<NewTopic, Refused> {
+    if image.level < ClusterLevel::SAFEGUARDS {
+        alter::check_known_before_level_7(&topic.configs)?;
+    }
+    let Some(info) = image.spaces.of(&topic.name) else { return Ok(topic) };
+
+    for (key, text) in info.space.default_settings() {
+        topic.configs.entry(key.clone()).or_insert_with(|| text.clone());
+    }
+    let entries: Vec<_> = topic.configs.iter().map(|(key, text)| (key.clone(), Some(text.clone()))).collect();
+    alter::new_topic(&entries, &config.layers)?;
+    topic.is_factor_chosen |= info.space.defaults.contains_key(REPLICAS);
+
+    let rules = TopicRules { space: &info.space, topic: &topic.name, layers: &config.layers };
+    rules.check_count(PARTITIONS, topic.assignments.len())?;
+    topic.assignments.iter().try_for_each(|replicas| rules.check_count(REPLICAS, replicas.len()))?;
+    rules.check_settings(None, &topic.configs)?;
+    info.check_partitions(topic.assignments.len())?;
+    Ok(topic)
+}
+
+/// The partitions that one request adds to each space. The controller decides in the end, but a dry run needs this.
+#[derive(Default)]
+pub(crate) struct PartitionBudgets(BTreeMap<String, usize>);
+
+impl PartitionBudgets {
+    pub(crate) fn take(&mut self, image: &ClusterImage, topic: &str, partitions: usize) -> Result<(), Refused> {
+        let Some(info) = image.spaces.of(topic) else { return Ok(()) };
+        let taken = self.0.entry(info.space.name.clone()).or_default();
+        SpaceInfo { partitions: info.partitions + *taken, ..info.clone() }.check_partitions(partitions)?;
+        *taken += partitions;
+        Ok(())
+    }
 }
 
 /// Checks that a topic name is legal and unused, and collides with no other.
@@ -169,8 +218,9 @@ pub(crate) fn audit_entry(topic: &NewTopic, cause: &str) -> Entry {
     Entry::topic("topic.create", &topic.name).with("cause", cause).with("partitions", topic.assignments.len())
 }
 
-/// A topic with the broker's defaults. A coordinator's topic uses its own broker settings, such as `offsets.topic.*`.
-pub fn by_default(config: &Config, placer: &mut Placer, name: &str) -> Result<NewTopic, Refused> {
+/// A topic with default numbers of partitions and replicas, before [`admit`]. A coordinator's topic uses its own broker
+/// settings, such as `offsets.topic.*`.
+pub fn by_default(config: &Config, image: &ClusterImage, placer: &mut Placer, name: &str) -> Result<NewTopic, Refused> {
     let (partitions, configs) = match name {
         thalweg_coordinator::group::OFFSETS_TOPIC => {
             (config.offsets_topic_num_partitions, config.offsets_topic_configs())
@@ -180,9 +230,9 @@ pub fn by_default(config: &Config, placer: &mut Placer, name: &str) -> Result<Ne
         }
         thalweg_coordinator::share::STATE_TOPIC => (config.share.topic_num_partitions, config.share.topic_configs()),
         thalweg_messages::topics::SCHEMAS_TOPIC => (1, OwnTopic::Schemas.initial_configs()),
-        _ => (config.num_partitions, BTreeMap::new()),
+        _ => (default_partitions(config, image, name), BTreeMap::new()),
     };
-    let factor = default_factor(config, placer, name);
+    let factor = default_factor(config, image, placer, name);
     let assignments = assign(placer, None, partitions, factor)?;
     Ok(NewTopic { internal: is_internal(name), name: name.to_owned(), assignments, is_factor_chosen: false, configs })
 }
@@ -191,9 +241,10 @@ pub fn by_default(config: &Config, placer: &mut Placer, name: &str) -> Result<Ne
 pub async fn create_dead_letter_queue(core: &Core, name: &str) -> Result<(), Refused> {
     let image = core.image();
     check_free(&image, name)?;
-    let mut topic = by_default(&core.shared.config, &mut Placer::new(core, &image), name)?;
+    let mut topic = by_default(&core.shared.config, &image, &mut Placer::new(core, &image), name)?;
     let settings = [("errors.deadletterqueue.group.enable", "true"), ("message.timestamp.type", "CreateTime")];
     topic.configs.extend(settings.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    let topic = admit(&core.config(), &image, topic)?;
     let entry = audit_entry(&topic, "dead_letters");
     create(core, vec![topic]).await.pop().transpose()?;
     core.audit(entry);
@@ -206,7 +257,7 @@ pub async fn ensure_internal(core: &Core, name: &str) -> Result<(), ErrorCode> {
     if image.topic(name).is_some() {
         return Ok(());
     }
-    let topic = by_default(&core.shared.config, &mut Placer::new(core, &image), name)
+    let topic = by_default(&core.shared.config, &image, &mut Placer::new(core, &image), name)
         .map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
     match create(core, vec![topic]).await.pop() {
         Some(Ok(_)) => Ok(()),

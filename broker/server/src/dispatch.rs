@@ -273,11 +273,7 @@ pub fn start(
     if !core.shared.ready.load(Ordering::Acquire) && !is_answered_early(api_key) {
         return Ok(Started::in_turn(std::future::ready(Answer::NotYet).boxed_local()));
     }
-    client.attribute(client_id.as_deref(), |user| {
-        let client_id = client_id.as_deref().unwrap_or_default();
-        let clients_max = core.config().monitoring.clients_max;
-        core.shared.metrics.clients.connect(&user.name, client_id, client.address.ip(), core.shared.cores, clients_max)
-    });
+    client.attribute(client_id.as_deref(), |name| core.shared.metrics.clients.connect(name));
     let mut context = Context {
         core: core.clone(),
         client: Rc::clone(client),

@@ -15,6 +15,7 @@
 //! | [`admin`], [`debug`], [`services`], `audit_topic` | users of the cores other than clients |
 //! | `host` | a core as the host of the lower crates |
 //! | `scrape` | samples the cores for the metrics |
+//! | `accounting` | asks all nodes for their accounts, and holds spaces to their budgets of bytes |
 //! | [`coordination`], [`creation`] | the coordinators, and the creation of topics |
 //! | [`reads`], [`append`] | the work on a partition's core |
 //! | [`replicas`] | Raft's turns, migrations and throttles |
@@ -25,12 +26,13 @@
 //! | module | job |
 //! |---|---|
 //! | [`clients`], [`security`], [`quota`] | the state of connections: sessions, logins and pauses |
-//! | [`metrics`], [`audit`], [`timeline`], `traces`, [`logging`], [`telemetry`] | receive events |
+//! | [`metrics`], [`audit`], `usage`, [`timeline`], `traces`, [`logging`], [`telemetry`] | receive events |
 //! | [`preflight`], [`drives`], [`probe`] | check the host and the data directories |
 
 // The compiler needs this depth to lay out the nested futures of a core's start.
 #![recursion_limit = "256"]
 
+mod accounting;
 pub mod admin;
 pub mod append;
 pub mod audit;
@@ -63,3 +65,4 @@ mod startup_io;
 pub mod telemetry;
 pub mod timeline;
 mod traces;
+mod usage;

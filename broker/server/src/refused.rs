@@ -1,8 +1,10 @@
 //! The refusal of a request, or of one of its items.
 
 use thalweg_cluster::controller::ControllerError;
+use thalweg_model::config::alter::AlterError;
 use thalweg_model::metadata::Rejection;
 use thalweg_model::own_topics::Forbidden;
+use thalweg_model::space_rules::Violation;
 use thalweg_protocol::{ErrorCode, StrBytes, shorten};
 
 /// Bounds a message that a library has built from a client's text. The broker's own messages use `Quoted`.
@@ -57,6 +59,28 @@ impl From<Forbidden> for Refused {
     }
 }
 
+impl From<AlterError> for Refused {
+    fn from(error: AlterError) -> Self {
+        let code = match &error {
+            AlterError::InvalidRequest(_) => ErrorCode::InvalidRequest,
+            AlterError::InvalidConfig(_) => ErrorCode::InvalidConfig,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+impl From<Violation> for Refused {
+    fn from(violation: Violation) -> Self {
+        Self::new(ErrorCode::PolicyViolation, violation.to_string())
+    }
+}
+
+impl From<Rejection> for Refused {
+    fn from(rejection: Rejection) -> Self {
+        ControllerError::from(rejection).into()
+    }
+}
+
 impl From<ControllerError> for Refused {
     fn from(error: ControllerError) -> Self {
         let code = match &error {
@@ -71,6 +95,7 @@ impl From<ControllerError> for Refused {
             ControllerError::Rejected(Rejection::NoReassignment) => ErrorCode::NoReassignmentInProgress,
             ControllerError::Rejected(Rejection::UnknownBroker(_)) => ErrorCode::InvalidReplicaAssignment,
             ControllerError::Rejected(Rejection::SettingsChanged) => SETTINGS_CHANGED,
+            ControllerError::Rejected(Rejection::Policy(_)) => ErrorCode::PolicyViolation,
             ControllerError::NotController => ErrorCode::NotController,
             ControllerError::Exceeded(_) => ErrorCode::PolicyViolation,
             ControllerError::Unheard | ControllerError::Interrupted { .. } => ErrorCode::RequestTimedOut,

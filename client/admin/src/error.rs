@@ -2,6 +2,8 @@
 
 use thalweg_protocol::ErrorCode;
 
+use crate::groups::reset::Change;
+
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -11,6 +13,8 @@ pub enum Error {
     /// A refusal of Thalweg's admin API.
     #[error("{message} ({})", code.name())]
     Refused { code: ErrorCode, message: String },
+    #[error("the broker does not support this request")]
+    Unsupported,
     #[error("the coordinator's response omits group `{group}`")]
     GroupOmitted { group: String },
     #[error(
@@ -36,6 +40,15 @@ pub enum Error {
     /// A member joined between the plan and its commit.
     #[error("group `{group}` has members again: {}", code.name())]
     GroupRejoined { group: String, code: ErrorCode },
+    /// The coordinator has taken the offsets in `done`, and refused others.
+    #[error("{error}; the group's offsets in {} are reset", count(done.len(), "other partition"))]
+    PartlyReset { done: Vec<Change>, error: thalweg_client::Error },
+    #[error("group `{group}` has no dead-letter queue")]
+    NoQueue { group: String },
+    #[error("the letters that are sent from partition {partition} would be too scattered to be remembered")]
+    TooScattered { partition: i32 },
+    #[error("partition {partition} of topic `{topic}` has no batch at offset {offset}")]
+    NoBatch { topic: String, partition: i32, offset: i64 },
     #[error("group `{group}` has committed no offsets")]
     NoOffsets { group: String },
     #[error("partition {partition} of topic `{topic}` does not exist or has no leader")]

@@ -1,4 +1,4 @@
-//! An operator's questions and plans: health, lag, offset resets, reassignments, and access.
+//! An operator's questions and plans: health, lag, offset resets, reassignments, access, spaces and usage.
 //!
 //! Each function takes [`thalweg_client::Brokers`], so the command line runs it over blocking sockets, and a service in
 //! the broker over in-process connections. The broker's metrics use the same formulas: [`groups::lag::unread`] and
@@ -24,10 +24,12 @@ pub mod outage;
 pub mod reassign;
 pub mod scope;
 pub mod sizes;
+pub mod spaces;
 mod strangers;
 pub mod topic_settings;
 pub mod transactions;
 pub mod trim;
+pub mod usage;
 pub mod voters;
 
 pub use error::{Error, Result};

@@ -115,6 +115,21 @@ pub async fn call_admin(brokers: &mut impl Brokers, request: &AdminRequest) -> R
     brokers.call_admin(To::Any, request).await?.map(unless_refused).transpose()
 }
 
+/// Like [`call_admin`], for a request that needs a broker which knows it.
+pub async fn call_thalweg(brokers: &mut impl Brokers, request: &AdminRequest) -> Result<AdminReply> {
+    match call_admin(brokers, request).await {
+        Ok(Some(reply)) => Ok(reply),
+        Err(error) if !is_unknown_request(&error) => Err(error),
+        _ => Err(Error::Unsupported),
+    }
+}
+
+/// Whether the refusal comes from a release that lacks the request. The second text is that of 0.1.0.
+pub fn is_unknown_request(error: &Error) -> bool {
+    let Error::Refused { message, .. } = error else { return false };
+    message.starts_with("unreadable admin request") || message.starts_with("not understood")
+}
+
 /// Like [`call_admin`], with several requests in flight.
 pub async fn call_admin_all(brokers: &mut impl Brokers, requests: &[AdminRequest]) -> Vec<Result<Option<AdminReply>>> {
     if requests.is_empty() {

@@ -4,6 +4,7 @@ pub mod diff;
 pub mod encoding;
 pub mod escape;
 pub mod files;
+pub mod filter;
 pub mod json_line;
 pub mod near;
 pub mod rate;

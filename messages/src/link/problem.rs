@@ -22,6 +22,9 @@ pub enum Problem {
     Rules,
     HeldGrants,
     Quotas,
+    Spaces,
+    /// The link copies them all the same.
+    Misfits,
     Commits,
     /// The link's user may not read them. That is no fault for a cluster without Flink, so no alert counts it.
     HiddenCommits,
@@ -33,7 +36,7 @@ pub enum Problem {
 
 impl Problem {
     /// Settings that the mirrors or the groups lack.
-    pub const SETTINGS: [Self; 3] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings];
+    pub const SETTINGS: [Self; 4] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings, Self::Spaces];
     /// Positions, rules and quotas that this cluster lacks.
     pub const STATE: [Self; 12] = [
         Self::HeldGroups,
@@ -73,6 +76,8 @@ impl Problem {
             Self::Rules => "access rules",
             Self::HeldGrants => "grants are held back",
             Self::Quotas => "quotas",
+            Self::Spaces => "spaces",
+            Self::Misfits => "mirrors do not fit their spaces",
             Self::Commits => "the transactional ids",
             Self::HiddenCommits => "transactional ids are not copied",
             Self::FailoverWaits => "the failover waits",

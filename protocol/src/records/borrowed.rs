@@ -27,7 +27,7 @@ impl<'a> RecordRef<'a> {
     }
 
     /// The keys and values of the headers, up to the first malformed one.
-    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone + use<'a> {
         let mut headers = Reader::new(self.headers);
         (0..headers.varint().unwrap_or(0))
             .map_while(move |_| Some((nullable(&mut headers).ok()??, nullable(&mut headers).ok()?)))

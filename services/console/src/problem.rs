@@ -73,8 +73,11 @@ impl Problem {
                 | ClusterAuthorizationFailed
                 | TransactionalIdAuthorizationFailed,
             ) => Self::denied(message),
-            Some(UnknownTopicOrPartition | GroupIdNotFound | TransactionalIdNotFound) => Self::missing(message),
-            Some(NonEmptyGroup) => Self::invalid(message).hint("Stop the group's members first."),
+            Some(UnknownTopicOrPartition | GroupIdNotFound | TransactionalIdNotFound | ResourceNotFound) => {
+                Self::missing(message)
+            }
+            Some(NonEmptyGroup) => Self::invalid(message)
+                .hint("Stop the group's members first. A reset can also fence those of a consumer group."),
             Some(SecurityDisabled) => Self::invalid(message).hint(
                 "Set `authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer` and `super.users` \
                  on all nodes.",

@@ -4,7 +4,9 @@ use futures::future::LocalBoxFuture;
 
 use self::Class::{Change, Login, Page, Step, Upload};
 use crate::http::Reply;
-use crate::pages::{access, connect, groups, links, nodes, overview, partitions, schemas, settings, store, topics};
+use crate::pages::{
+    access, connect, groups, links, nodes, overview, partitions, schemas, settings, store, teams, topics,
+};
 use crate::problem::Result;
 use crate::visit::Visit;
 use crate::{login, params, records};
@@ -59,6 +61,7 @@ const ROUTES: &[Route] = routes! {
     "topics/*" Page topics::show,
     "topics/*/settings" Page settings::of_topic,
     "topics/*/consumers" Page topics::consumers,
+    "topics/*/users" Page teams::accounts,
     "topics/*/alter" Change settings::alter_topic,
     "topics/*/add-partitions" Change topics::add_partitions,
     "topics/*/trim" Change topics::trim,
@@ -77,6 +80,16 @@ const ROUTES: &[Route] = routes! {
     "groups/*" Page groups::show,
     "groups/*/reset" Change groups::reset,
     "groups/*/delete" Change groups::delete,
+    "groups/*/letters" Step records::letters,
+    "groups/*/retry" Change records::retry,
+
+    "spaces" Page teams::list,
+    "create-space" Change teams::create,
+    "spaces/*" Page teams::show,
+    "spaces/*/alter" Change teams::alter,
+    "spaces/*/delete" Change teams::delete,
+    "usage" Page teams::usage,
+    "flow" Page teams::flow,
 
     "connect" Page connect::list,
     "connect/*/*" Page connect::show,

@@ -12,7 +12,7 @@ from browsing import apply, follow, inspect, opens, review, says
 from cluster import Node
 
 SECTIONS = ["", "nodes", "topics", "groups", "schemas", "access", "access/rules", "access/roles", "access/check"]
-SECTIONS += ["access/quotas", "access/clients", "access/transactions", "access/audit"]
+SECTIONS += ["access/quotas", "access/clients", "access/transactions", "access/audit", "spaces", "usage", "flow"]
 
 
 def inspect_all(page, state, addresses):

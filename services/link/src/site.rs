@@ -10,6 +10,7 @@ use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
 use thalweg_messages::link::{LinkReply, LinkSpec, Login, Progress, RemoteRequest};
+use thalweg_messages::space::SpaceList;
 use thalweg_model::metadata::{Link, SealedLogin};
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
@@ -89,6 +90,7 @@ pub trait SourceCluster: Clone + 'static {
     /// `None` for the rules of a cluster without an authorizer.
     async fn rules(&self) -> Result<Option<Entries>>;
     async fn quotas(&self) -> Result<Entries>;
+    async fn spaces(&self) -> Result<SpaceList>;
 
     /// Only for a Thalweg cluster. One that does not know the request gives [`LinkReply::Unsupported`].
     async fn ask(&self, request: RemoteRequest) -> Result<LinkReply>;
@@ -172,6 +174,8 @@ pub enum Subject {
     Quotas,
     /// A key is the JSON of a group and a setting's name.
     GroupSettings,
+    /// A key is a space's name, and a value its definition. The link writes them itself.
+    Spaces,
 }
 
 /// Values by key. Only [`Site::edit`] reads their meaning.

@@ -155,10 +155,20 @@ pub(crate) struct Payload {
     pub(crate) size_bytes: usize,
 }
 
+/// A payload that does not fit its schema.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Misfit {
+    pub(crate) index: usize,
+    /// It can quote the payload.
+    pub(crate) why: String,
+    /// The path of the field at fault.
+    pub(crate) field: Option<String>,
+}
+
 impl Job for CheckPayloads {
     const NAME: &'static str = "check payloads";
-    /// The indexes of the first invalid payloads, with the reasons.
-    type Output = Vec<(usize, String)>;
+    /// The first invalid payloads.
+    type Output = Vec<Misfit>;
 
     fn run(self, mut bytes: &[u8], shelf: &Shelf) -> Self::Output {
         let mut steps = Steps::default();
@@ -168,7 +178,9 @@ impl Job for CheckPayloads {
                 bytes.split_off(..payload.size_bytes).expect("the job has all payloads"),
             );
             let error = shelf.get(payload.schema).and_then(|schema| schema.check_within(&framed, &mut steps)).err()?;
-            Some((index, format!("schema {}: {}", payload.key, shorten(&error.to_string(), REASON_BYTES_MAX))))
+            let why = format!("schema {}: {}", payload.key, shorten(&error.to_string(), REASON_BYTES_MAX));
+            let field = error.field().map(|field| shorten(field, REASON_BYTES_MAX).into_owned());
+            Some(Misfit { index, why, field })
         });
         invalid.take(REASONS_MAX).collect()
     }

@@ -221,6 +221,7 @@ impl Service {
         run(&Setting {
             decoders: &host.decoders().registry,
             rights: &self.broker.rights(caller),
+            spaces: &host.image().spaces,
             cluster_id: host.cluster_id(),
             commit: host.commit(),
             now_ms: host.date_ms(),

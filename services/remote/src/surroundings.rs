@@ -36,6 +36,9 @@ pub(crate) struct Surroundings {
     /// The names of the passwords that were set on running nodes, with those nodes. No cut has their values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) passwords: BTreeMap<String, Vec<i32>>,
+    /// An authorizer has kept users from the names that no ACL covers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) denies_without_rules: bool,
 }
 
 impl Surroundings {
@@ -47,6 +50,7 @@ impl Surroundings {
             topic_defaults: topic_defaults(&cluster.settings().layers),
             links: image.links.keys().map(ToString::to_string).collect(),
             passwords: image.node_passwords(),
+            denies_without_rules: cluster.settings().authorizer.as_ref().is_some_and(|it| !it.allows_without_rules),
             ..Self::default()
         };
         if image.topic(SHARE_STATE_TOPIC).is_none() {

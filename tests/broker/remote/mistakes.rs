@@ -304,3 +304,24 @@ fn a_restore_lifts_no_denial_without_consent() {
     open.run("cluster restore --accept unknown-settings");
     assert_eq!(open.read("sales.salaries", 0), numbers(0..3));
 }
+
+#[test]
+fn a_topics_restore_heeds_the_denials_in_its_cut() {
+    let dir = scratch_dir();
+    let guarded = in_dir(dir.path())
+        .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .property("super.users", "User:ANONYMOUS");
+    let (node, site) = one_with(guarded);
+    site.run("topic create salaries");
+    site.run("acl grant mallory --topic * --operation read");
+    site.run("acl deny mallory --topic salaries --operation read");
+    await_cut(&site);
+
+    site.run("topic delete salaries");
+    site.run("acl revoke mallory --topic salaries --operation read --denials");
+    site.refuses("topic restore salaries", "unknown-settings");
+    drop(node);
+
+    let (_node, open) = one_with(in_dir(dir.path()));
+    open.refuses("topic restore salaries", "this cluster has no authorizer");
+}

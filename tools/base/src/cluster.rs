@@ -127,26 +127,38 @@ impl Cluster {
         names: &[&str],
         has_changed: impl Fn(&str, &MetadataResponseTopic) -> bool,
     ) -> Result<(), Failure> {
+        self.await_each_topic(names, has_changed).into_values().next().map_or(Ok(()), Err)
+    }
+
+    /// Like [`Self::await_topics`]. Returns the failure of each topic that does not show its change.
+    pub fn await_each_topic<'a>(
+        &mut self,
+        names: &[&'a str],
+        has_changed: impl Fn(&str, &MetadataResponseTopic) -> bool,
+    ) -> BTreeMap<&'a str, Failure> {
         let deadline = Instant::now() + self.timeout();
-        for some in names.chunks(TOPICS_PER_REQUEST_MAX) {
-            let mut awaited: BTreeSet<&str> = some.iter().copied().collect();
-            loop {
-                let asked: Vec<&str> = awaited.iter().copied().collect();
-                for topic in self.metadata(Some(&asked))?.topics {
+        let mut awaited: BTreeSet<&str> = names.iter().copied().collect();
+        loop {
+            let asked: Vec<&str> = awaited.iter().copied().collect();
+            for some in asked.chunks(TOPICS_PER_REQUEST_MAX) {
+                let topics = match self.metadata(Some(some)) {
+                    Ok(response) => response.topics,
+                    Err(error) => return awaited.into_iter().map(|name| (name, error.clone().into())).collect(),
+                };
+                for topic in topics {
                     if let Some(name) = &topic.name
                         && has_changed(name.as_str(), &topic)
                     {
                         awaited.remove(name.as_str());
                     }
                 }
-                let Some(name) = awaited.first() else { break };
-                if Instant::now() >= deadline {
-                    return Err(not_ready(name));
-                }
-                thread::sleep(METADATA_POLL);
             }
+
+            if awaited.is_empty() || Instant::now() >= deadline {
+                return awaited.into_iter().map(|name| (name, not_ready(name))).collect();
+            }
+            thread::sleep(METADATA_POLL);
         }
-        Ok(())
     }
 
     /// The ids of the nodes that are up, in order.
@@ -245,8 +257,7 @@ fn not_ready(topic: &str) -> Failure {
 }
 
 fn unsupported() -> Failure {
-    Failure::new("the broker does not support this request")
-        .hint("this command needs a Thalweg broker at least as recent as `thalweg`")
+    thalweg_admin::Error::Unsupported.into()
 }
 
 pub fn unknown_node(node: i32, known: &[i32]) -> Failure {

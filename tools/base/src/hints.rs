@@ -14,6 +14,15 @@ impl From<Error> for Failure {
         match error {
             Error::Client(error) => error.into(),
             Error::Refused { code, .. } => plain.with_code(code),
+            Error::Unsupported => plain.hint("this command needs a Thalweg broker at least as recent as `thalweg`"),
+            Error::PartlyReset { error, .. } => error.into(),
+            Error::NoQueue { group } => plain.hint(format!(
+                "name an earlier one with --queue, or set one: thalweg config set group {group} errors.deadletterqueue.topic.name=TOPIC"
+            )),
+            Error::TooScattered { .. } => plain.hint("choose a whole range of letters, or trim the queue before those that are dealt with"),
+            Error::NoBatch { topic, .. } => plain
+                .with_code(ErrorCode::OffsetOutOfRange)
+                .hint(format!("`thalweg topic describe {topic}` shows where each partition starts and ends")),
             Error::GroupOmitted { .. } | Error::TooManyAssigned { .. } | Error::NotListed { .. } => plain,
             Error::UnknownTopic { topic, known } => missing().hint(match suggestion(&topic, known.iter().map(String::as_str)) {
                 Some(guess) => format!("{guess} Create it with: thalweg topic create {topic}"),
@@ -29,7 +38,7 @@ impl From<Error> for Failure {
                 .hint("they enter its quarantine once their partitions have all replicas again; see `thalweg cluster health`"),
             Error::GroupInUse { group, .. } => plain
                 .with_code(ErrorCode::NonEmptyGroup)
-                .hint(format!("stop its members first: `thalweg group describe {group}` lists them")),
+                .hint(format!("stop its members first: `thalweg group describe {group}` lists them; for a consumer group, `reset-offsets --running` fences them")),
             Error::GroupRejoined { code, .. } => plain.with_code(code).hint("stop the members first; the group's offsets are unchanged"),
             Error::NoOffsets { .. } => plain.hint("`thalweg group list` shows all groups"),
             Error::NoLeader { topic, .. } => missing().hint(format!("`thalweg topic describe {topic}` shows them")),

@@ -21,9 +21,11 @@ pub(crate) mod quarantine;
 pub(crate) mod reassign;
 pub(crate) mod remote;
 pub(crate) mod schema;
+pub(crate) mod space;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod txn;
+pub(crate) mod usage;
 
 pub(crate) use thalweg_tools_base::commands::{consume, log, produce};
 
@@ -56,6 +58,8 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Acl(command) => access::acl::run(&global, &command),
         Command::Role(command) => access::role::run(&global, &command),
         Command::Quota(command) => access::quota::run(&global, &command),
+        Command::Space(command) => space::run(&global, &command),
+        Command::Usage(arguments) => usage::run(&global, &arguments),
         Command::Apply(arguments) => apply::run(&global, &arguments),
         Command::Export(arguments) => apply::export::run(&global, &arguments),
         Command::Token(command) => access::token::run(&global, &command),

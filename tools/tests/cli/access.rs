@@ -242,3 +242,11 @@ fn emptying_the_quarantine_reports_and_audits_the_deletions_beside_a_denial() {
     fs::create_dir_all(broker.data_dir().join("thalweg/returned-0.lost")).unwrap();
     assert!(run("quarantine empty --topic orders").ok().contains("leaves out the kept write-ahead logs (1)"));
 }
+
+#[test]
+fn the_right_to_create_a_topic_is_enough_to_create_it() {
+    let (operator, _broker) = secured();
+    add_user(&operator, "maker");
+    operator.run("acl grant maker --topic made --operation create").ok();
+    operator.run("topic create made --profile maker").ok();
+}

@@ -64,6 +64,9 @@ pub async fn answer_as_balancer(host: &impl BalanceHost, request: &AdminRequest)
         | AdminRequest::Spared(_)
         | AdminRequest::Quarantine(_)
         | AdminRequest::DeleteSchemas
+        | AdminRequest::Space(_)
+        | AdminRequest::Usage(_)
+        | AdminRequest::ResetGroup { .. }
         | AdminRequest::Release { .. }
         | AdminRequest::Refusing
         | AdminRequest::Forks { .. }

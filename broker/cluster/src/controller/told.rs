@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_model::metadata::{ClusterImage, Command, SecurityChange};
+use thalweg_model::metadata::{ClusterImage, Command, SecurityChange, SpaceChange};
 use thalweg_protocol::records::BatchView;
 use thalweg_protocol::{Quoted, TimestampMs, uuid_text};
 use uuid::Uuid;
@@ -46,6 +46,8 @@ fn told(command: &Command, image: &ClusterImage) -> Option<String> {
         Command::UnregisterBroker { node_id } => format!("node {node_id} unregistered"),
         Command::GoOnAlone { generation, .. } => format!("the metadata of node {} were kept", generation.node),
         Command::ChangeSecurity { change } => of_security(change),
+        Command::ChangeSpace { change: SpaceChange::Set { space } } => format!("space {} set", space.name),
+        Command::ChangeSpace { change: SpaceChange::Delete { name } } => format!("space {name} deleted"),
         _ => return None,
     })
 }

@@ -9,6 +9,7 @@ pub mod members;
 pub mod metadata;
 pub mod share;
 pub mod transactions;
+pub mod usage;
 
 use serde::{Deserialize, Serialize};
 use thalweg_coordinator::group::GroupReset;
@@ -28,6 +29,7 @@ use crate::question::members::{Hello, Joining, Placing};
 use crate::question::metadata::{Excess, MetadataHere, QuorumState, Settling};
 use crate::question::share::{ShareQuestion, ShareReply};
 use crate::question::transactions::{Marking, Vouching};
+use crate::question::usage::{NodeUsage, Stored, UsageQuestion};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -92,6 +94,10 @@ pub enum Question {
     Backlogs(Vec<Position>),
     /// Get the id of the first key in the node's `thalweg.secrets.key.file`.
     SecretsKey,
+    /// Get the node's accounts. Requires cluster level 7.
+    Usage(UsageQuestion),
+    /// Measure the partitions that the receiver leads, for each of these prefixes of topics. Requires cluster level 7.
+    Stored(Vec<String>),
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -131,6 +137,9 @@ pub enum Reply {
     Metadata(MetadataHere),
     Backlogs(Vec<(Position, Backlog)>),
     SecretsKey(Option<String>),
+    Usage(NodeUsage),
+    /// In request order.
+    Stored(Vec<Stored>),
     /// The request succeeded.
     Done,
     /// The reason for the refusal.

@@ -114,6 +114,15 @@ impl BrokerTarget {
     }
 }
 
+/// Refuses a setting of a topic or a group that the nodes of release 0.4.0 would ignore.
+pub fn check_known_before_level_7(set: &Overrides) -> Result<(), AlterError> {
+    const NEW: [&str; 4] = ["thalweg.deletion.", "thalweg.validation.", "thalweg.share.", "thalweg.deadletterqueue."];
+    match set.keys().find(|key| NEW.iter().any(|prefix| key.starts_with(prefix))) {
+        Some(key) => Err(AlterError::config(format!("{key} needs cluster level 7: upgrade all nodes first."))),
+        None => Ok(()),
+    }
+}
+
 /// The settings that a new topic is created with.
 pub fn new_topic(entries: &[(String, Option<String>)], layers: &BrokerLayers) -> Result<Overrides, AlterError> {
     let mut overrides = Overrides::new();

@@ -100,6 +100,12 @@ impl TopicConfig {
         built.unwrap_or_else(|error| panic!("a broker setting was not checked: {error}"))
     }
 
+    /// The effective value of one setting. `None` for an unknown one.
+    pub fn value_of(name: &str, overrides: &Overrides, layers: &BrokerLayers) -> Option<Value> {
+        tables::topic_key(name)?;
+        Lookup { overrides, layers, lenient: true }.value(name).ok().flatten()
+    }
+
     fn build(from: &Lookup<'_>) -> Result<Self, InvalidValue> {
         let mut config = Self::read(from)?;
         // Every negative size means "no limit".

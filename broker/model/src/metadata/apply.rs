@@ -68,10 +68,22 @@ impl ClusterImage {
                 Ok(Outcome::Done)
             }
             Command::CreateTopic { name, id, internal, assignments, configs } => {
+                if self.topic(&name).is_none() {
+                    self.check_partition_budget(&name, assignments.len())?;
+                }
                 self.create_topic(name, id, internal, assignments, configs)
             }
-            Command::DeleteTopic { id } => self.check_no_promotion(id).and_then(|()| self.delete_topic(id)),
+            Command::DeleteTopic { id } => {
+                self.check_no_promotion(id)?;
+                self.check_unprotected(self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?)?;
+                self.delete_topic(id)
+            }
             Command::AddPartitions { id, existing, assignments } => {
+                if let Some(topic) = self.topic_by_id(id)
+                    && topic.partitions.len() == existing
+                {
+                    self.check_partition_budget(&topic.name, assignments.len())?;
+                }
                 self.add_partitions(id, existing, assignments)?;
                 self.fork_added_partitions(id, existing)
             }
@@ -187,6 +199,7 @@ impl ClusterImage {
             }
             Command::ChangeLink { change } => self.change_link(change).map(|()| Outcome::Done),
             Command::ChangeRemote { change } => self.change_remote(change).map(|()| Outcome::Done),
+            Command::ChangeSpace { change } => self.change_space(change),
             Command::SetSecretsKey { id } => {
                 self.secrets_key = Some(id);
                 Ok(Outcome::Done)
@@ -303,6 +316,7 @@ impl ClusterImage {
         self.check_registered(&assignments)?;
         let name: Arc<str> = name.into();
         let partitions = self.place_all(&name, 0, assignments);
+        self.spaces.add_partitions(&name, partitions.len());
         self.add_name(id, &name);
         self.note_topic_change(&name);
         self.topics.insert(
@@ -396,6 +410,7 @@ impl ClusterImage {
         self.release_deleted_topic(&name);
         if let Some(topic) = self.topics.get(&name).cloned() {
             self.note_deleted_topic(&topic);
+            self.spaces.remove_partitions(&name, topic.partitions.len());
         }
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
             self.groups.remove(&info.group);
@@ -424,6 +439,7 @@ impl ClusterImage {
         }
         self.check_registered(&assignments)?;
         let added = self.place_all(&name, existing, assignments);
+        self.spaces.add_partitions(&name, added.len());
         self.note_topic_change(&name);
         self.change_topic(id, |topic| topic.partitions.extend(added))
     }

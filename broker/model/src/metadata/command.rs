@@ -9,7 +9,7 @@ use thalweg_messages::admin::NodeState;
 use thalweg_messages::spared::SparedItem;
 use uuid::Uuid;
 
-use crate::metadata::{ClusterLevel, ForkStep, Generation, LinkChange, RemoteCommand, SecurityChange};
+use crate::metadata::{ClusterLevel, ForkStep, Generation, LinkChange, RemoteCommand, SecurityChange, SpaceChange};
 
 impl Command {
     /// A no-op used as a barrier: after its outcome arrives, the proposer has all earlier commands.
@@ -231,6 +231,10 @@ pub enum Command {
     ChangeRemote {
         change: RemoteCommand,
     },
+    /// Requires cluster level 7.
+    ChangeSpace {
+        change: SpaceChange,
+    },
     /// Names the operator's key that encrypts later secrets. Requires cluster level 5.
     SetSecretsKey {
         id: String,
@@ -291,6 +295,9 @@ pub enum Rejection {
     Link(String),
     #[error("{0}")]
     Remote(String),
+    /// A rule of a space, or a topic's protection.
+    #[error("{0}")]
+    Policy(String),
     #[error("The settings changed while the request was in flight: try again.")]
     SettingsChanged,
 }

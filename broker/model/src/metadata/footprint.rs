@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use thalweg_messages::link::{SET_ASIDE_SUFFIX, Stage, set_aside};
+use thalweg_messages::space::Space;
 use thalweg_messages::topics::{RETENTION_PAUSED, SCHEMAS_TOPIC};
 use uuid::Uuid;
 
 use super::{
     ClusterImage, Command, DelegationToken, ForkStep, Link, LinkChange, RemoteCommand, ScramCredential, SecurityChange,
-    Topic,
+    SpaceChange, Topic,
 };
 use crate::quota::find::QuotaEntity;
 use crate::security::acl::Acl;
@@ -29,7 +30,7 @@ impl ClusterImage {
     pub fn footprint_bytes(&self) -> usize {
         let security = &self.security;
         let named = self.group_configs.iter().chain(&self.client_metrics);
-        let kinds: [usize; 9] = [
+        let kinds: [usize; 10] = [
             self.topics.values().filter(|topic| !topic.is_own()).map(|topic| of_topic(topic)).sum(),
             self.broker_configs.values().map(|settings| ITEM_BYTES + of_settings(settings)).sum(),
             named.map(|(name, settings)| ITEM_BYTES + name.len() + of_settings(settings)).sum(),
@@ -38,6 +39,7 @@ impl ClusterImage {
             security.quotas.iter().map(|(entity, quotas)| of_entity(entity) + of_settings(quotas)).sum(),
             security.tokens.values().map(|token| of_token(token)).sum(),
             self.links.values().map(|link| of_link(link)).sum(),
+            self.spaces.iter().map(|info| of_space(&info.space)).sum(),
             self.moved.keys().map(|name| ITEM_BYTES + name.link.len() + name.topic.len()).sum(),
         ];
         kinds.iter().sum()
@@ -72,7 +74,11 @@ impl ClusterImage {
             }
             Command::ChangeSecurity { change } => self.growth_of_security(change),
             Command::ChangeLink { change } => self.growth_of_links(change),
+            Command::ChangeSpace { change: SpaceChange::Set { space } } => {
+                of_space(space).saturating_sub(self.spaces.named(&space.name).map_or(0, |info| of_space(&info.space)))
+            }
             Command::RegisterBroker { .. }
+            | Command::ChangeSpace { change: SpaceChange::Delete { .. } | SpaceChange::SetFull { .. } }
             | Command::UnregisterBroker { .. }
             | Command::SetNodeState { .. }
             | Command::SetNodeFull { .. }
@@ -102,7 +108,7 @@ impl ClusterImage {
     }
 
     /// Whether a switch may have to set records aside in a topic of this name, before it can finish.
-    fn is_awaited(&self, name: &str) -> bool {
+    pub(super) fn is_awaited(&self, name: &str) -> bool {
         let Some(stem) = name.strip_suffix(SET_ASIDE_SUFFIX) else { return false };
         let from_stem = self.topics.range::<_, str>((Bound::Included(stem), Bound::Unbounded));
         let originals = from_stem.take_while(|(original, _)| set_aside::name_for(original) == name);
@@ -210,6 +216,12 @@ fn of_entity(entity: &QuotaEntity) -> usize {
 fn of_token(token: &DelegationToken) -> usize {
     let names = token.renewers.iter().chain([&token.owner, &token.requester]);
     ITEM_BYTES + names.map(|name| ELEMENT_BYTES + name.len()).sum::<usize>()
+}
+
+fn of_space(space: &Space) -> usize {
+    let texts = [&space.name, &space.prefix, &space.owner, &space.contact].map(String::len);
+    let maps = [&space.labels, &space.defaults, &space.bounds].map(of_settings);
+    ITEM_BYTES + texts.iter().chain(&maps).sum::<usize>()
 }
 
 fn of_link(link: &Link) -> usize {

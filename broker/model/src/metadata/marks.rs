@@ -91,7 +91,7 @@ impl ClusterImage {
 }
 
 /// Kafka's booleans ignore case and surrounding space.
-fn is_true(text: &str) -> bool {
+pub(super) fn is_true(text: &str) -> bool {
     text.trim().eq_ignore_ascii_case("true")
 }
 

@@ -23,6 +23,7 @@ mod records;
 mod remote;
 mod secrets;
 mod security;
+mod spaces;
 mod spared;
 mod unchanged;
 
@@ -48,6 +49,7 @@ pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
 pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
+pub use spaces::{SpaceChange, SpaceInfo, Spaces};
 pub use spared::SPARED_PER_COMMAND_MAX;
 use thalweg_messages::admin::NodeState;
 use thalweg_messages::spared::SparedItem;
@@ -94,6 +96,7 @@ pub struct ClusterImage {
     /// The promoted topics that were deleted, and that their links must not copy again.
     moved: OrdMap<MovedName, links::Moved>,
     pub remote: RemoteImage,
+    pub spaces: Spaces,
     /// The items that `thalweg apply --prune` must not delete.
     spared: OrdSet<SparedItem>,
     /// The topic and the index of each partition's group. Ordered, so that a walk over the groups stays in the CPU's cache.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use thalweg_messages::admin::NodeState;
+use thalweg_messages::space::Space;
 use thalweg_messages::spared::SparedItem;
 use thalweg_protocol::{LeaderEpoch, PartitionIndex};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
@@ -116,6 +117,12 @@ pub enum ImageRecord {
     Spared {
         items: Vec<SparedItem>,
     },
+    /// It follows the topics, whose partitions it counts. Absent below cluster level 7.
+    Space {
+        space: Space,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_full: bool,
+    },
     DeletedIncarnation {
         group: u64,
         incarnation: u64,
@@ -199,6 +206,7 @@ impl ClusterImage {
             links,
             moved,
             remote,
+            spaces,
             spared,
             groups: _,
             topics_version,
@@ -299,6 +307,11 @@ impl ClusterImage {
             .chain(moved.iter().map(|(name, &Moved { by, left })| ImageRecord::Moved { name: name.clone(), by, left }))
             .chain(remote.owner.map(|_| ImageRecord::Remote { remote: remote.clone() }))
             .chain(super::spared::records(spared))
+            .chain(
+                spaces
+                    .iter()
+                    .map(|info| ImageRecord::Space { space: Space::clone(&info.space), is_full: info.is_full }),
+            )
             .chain(deleted_incarnations)
     }
 
@@ -379,6 +392,7 @@ impl ClusterImage {
                 };
                 self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
+            ImageRecord::Space { space, is_full } => self.insert_space(space, is_full),
             ImageRecord::Spared { items } => self.spared.extend(items),
             ImageRecord::DeletedIncarnation { group, incarnation } => {
                 self.deleted_incarnations.insert(GroupId(group), Incarnation(incarnation));

@@ -1,9 +1,9 @@
-//! Makes a change of settings or of a delegation token depend on the state that it was computed from.
+//! Makes a change of settings, of a space or of a delegation token depend on the state that it was computed from.
 //!
 //! Any node plans such a change, from its own image. Without the condition, one APPEND could overwrite another,
 //! and a renewal could revive a token that has just been expired.
 
-use super::{ClusterImage, Command, Outcome, Rejection, SecurityChange};
+use super::{ClusterImage, Command, Outcome, Rejection, SecurityChange, SpaceChange};
 use crate::config::Overrides;
 
 impl ClusterImage {
@@ -32,6 +32,10 @@ impl ClusterImage {
             Command::ChangeSecurity { change: SecurityChange::SetToken { token } } => {
                 let user = token.owner.strip_prefix("User:");
                 return user.and_then(|user| self.security.incarnation_of(user)).map_or(0, u32::from);
+            }
+            Command::ChangeSpace { change: SpaceChange::Set { space } } => {
+                let json = self.spaces.named(&space.name).and_then(|info| serde_json::to_vec(&*info.space).ok());
+                return json.map_or(0, |json| crc32c::crc32c(&json));
             }
             _ => None,
         };

@@ -22,7 +22,7 @@ pub type Changes = Vec<(StateChange, oneshot::Sender<Result<(), ErrorCode>>)>;
 /// Keyed by the partition's Raft group and the share group's id. Owned by one core.
 pub struct SharePartitions {
     hosted: RefCell<HashMap<(GroupId, StrBytes), Rc<Hosted>>>,
-    /// The earliest expiry of an acquisition lock.
+    /// The earliest end of an acquisition lock or of a delay.
     pub alarm: Alarm,
     /// The budget for dead letters in flight.
     pub letters_memory: Budget,
@@ -115,11 +115,11 @@ impl Hosted {
     }
 
     /// Finishes loading with the stored state.
-    pub fn begin(&self, kept: &KeptState, limits: ShareLimits) {
+    pub fn begin(&self, kept: &KeptState, limits: ShareLimits, now: MonotonicMs) {
         let mut state = self.state.borrow_mut();
         if matches!(*state, State::Loading) {
             self.state_epoch.set(kept.state_epoch);
-            *state = State::Here(SharePartition::new(kept, limits));
+            *state = State::Here(SharePartition::new(kept, limits, now));
         }
         drop(state);
         self.ready.raise();
@@ -131,14 +131,14 @@ impl Hosted {
         self.wake();
     }
 
-    /// Whether eviction is safe: there are no locks, pending dead letters or writes in flight.
+    /// Whether eviction is safe: there are no locks, delays, pending dead letters or writes in flight.
     pub fn is_idle(&self) -> bool {
         let is_free = |partition: &SharePartition| partition.next_deadline().is_none() && !partition.has_given_up();
         let free = matches!(&*self.state.borrow(), State::Here(partition) if is_free(partition));
         free && !self.writing.get()
     }
 
-    /// The earliest expiry of its acquisition locks.
+    /// The earliest end of its acquisition locks and delays.
     pub fn next_deadline(&self) -> Option<MonotonicMs> {
         self.with(|partition| partition.next_deadline()).ok().flatten()
     }

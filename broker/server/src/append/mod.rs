@@ -21,9 +21,9 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::future::Either;
 use thalweg_coordinator::Guard;
-use thalweg_protocol::Few;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::ProduceRejection;
+use thalweg_protocol::records::{BatchHeader, ProduceRejection};
+use thalweg_protocol::{Few, ProducerId};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{before, spawn, yield_if_due, yield_now};
 use thalweg_replica::partition::{
@@ -35,6 +35,7 @@ pub(crate) use self::record_errors::RecordErrors;
 use self::timing::Stopwatch;
 pub(crate) use self::timing::Timing;
 use crate::cores::Core;
+use crate::usage;
 
 /// The least time that a request waits for memory. Clients that do not wait for responses send a timeout of 0.
 const ADMISSION_TIME_MIN: Duration = Duration::from_secs(5);
@@ -63,6 +64,7 @@ pub struct Item {
 /// The owner's result for an item.
 pub(crate) struct Outcome {
     pub(crate) slot: (usize, usize),
+    pub(crate) sent: usage::Sent,
     pub(crate) result: Result<Appended, ProduceRejection>,
 }
 
@@ -169,7 +171,13 @@ fn append_slice(
         if let Some(Produced::Rejected(rejection)) = &mut produced {
             errors.limit(rejection);
         }
-        pending.push((slot, produced.ok_or_else(|| core.why_missing(group))));
+        let is_new = matches!(produced, Some(Produced::Pending(..)));
+        let sent = usage::Sent {
+            group,
+            size_bytes: if is_new { u32::try_from(records.len()).unwrap_or(u32::MAX) } else { 0 },
+            producer: BatchHeader::parse(&records).map_or(ProducerId(-1), |header| header.producer_id),
+        };
+        pending.push((slot, sent, produced.ok_or_else(|| core.why_missing(group))));
         if ends_at.is_some_and(|end| Instant::now() >= end) {
             pending.shrink_to_fit();
             break;
@@ -177,7 +185,7 @@ fn append_slice(
     }
     let charge = errors.take_charge();
     let appended = Instant::now();
-    let stopwatch = pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))).then(|| {
+    let stopwatch = pending.iter().any(|(.., produced)| matches!(produced, Ok(Produced::Pending(..)))).then(|| {
         // Start the write now, so that it overlaps with Raft's turn and with building the response.
         core.store.wal().flush();
         core.time_write(&durable);
@@ -186,7 +194,7 @@ fn append_slice(
     async move {
         let mut outcomes = Few::with_capacity(pending.len());
         let deadline = appended + timeout;
-        for (slot, produced) in pending {
+        for (slot, sent, produced) in pending {
             let result = match produced {
                 Err(code) => Err(rejection(code)),
                 Ok(Produced::Rejected(rejection)) => Err(rejection),
@@ -198,7 +206,7 @@ fn append_slice(
                     Box::pin(confirm(&core, commit, retry, deadline)).await.map(|()| appended)
                 }
             };
-            outcomes.push(Outcome { slot, result });
+            outcomes.push(Outcome { slot, sent, result });
         }
         Part { outcomes, group, timing: stopwatch.map(|stopwatch| stopwatch.stop(&core.recorder)), charge }
     }

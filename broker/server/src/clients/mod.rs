@@ -26,7 +26,7 @@ use thalweg_reactor::Signal;
 use self::grant::Grant;
 use self::placement::Placement;
 use crate::clients::share_sessions::Member;
-use crate::metrics::ClientUsage;
+use crate::metrics::{ClientName, ClientUsage};
 use crate::quota::{Pause, Quotas};
 use crate::security::sasl::Session;
 pub use origin::{Origin, endpoint};
@@ -299,10 +299,14 @@ impl Client {
     }
 
     /// Attributes the connection to a client in metrics. Its first client id after authentication decides.
-    pub(crate) fn attribute(&self, client_id: Option<&str>, connect: impl FnOnce(&Principal) -> Arc<ClientUsage>) {
+    pub(crate) fn attribute(&self, client_id: Option<&str>, connect: impl FnOnce(ClientName) -> Arc<ClientUsage>) {
         if self.usage.get().is_none() && !self.is_stranger() {
-            self.usage.get_or_init(|| connect(&self.principal()));
-            self.client_id.get_or_init(|| client_id.unwrap_or("").chars().take(CLIENT_ID_KEPT_CHARS).collect());
+            let client_id: Box<str> = client_id.unwrap_or("").chars().take(CLIENT_ID_KEPT_CHARS).collect();
+            self.client_id.get_or_init(|| client_id.clone());
+
+            let user = self.principal().name.as_str().into();
+            let name = ClientName { user, client_id, address: Some(self.address.ip().to_canonical()) };
+            self.usage.get_or_init(|| connect(name));
         }
     }
 
@@ -324,6 +328,11 @@ impl Client {
 
     pub(crate) fn usage(&self) -> Option<&ClientUsage> {
         self.usage.get().map(Arc::as_ref)
+    }
+
+    /// The name under which the connection's records are accounted. A service that acts for itself has none.
+    pub(crate) fn accounted_name(&self) -> Option<&Arc<ClientName>> {
+        self.usage.get().filter(|_| !self.is_service_itself()).map(|usage| &usage.name)
     }
 
     /// The client's quotas, if any. `find` runs after a change of the user, the client id or the quotas.

@@ -17,7 +17,7 @@ use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL
 use thalweg_model::metadata::{Topic, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::batches;
-use thalweg_protocol::{KafkaOffset, PartitionIndex};
+use thalweg_protocol::{KafkaOffset, PartitionIndex, ProducerId};
 use thalweg_reactor::{sleep, unblock};
 use thalweg_replica::errors;
 use thalweg_replica::shards::share_partitions::Hosted;
@@ -26,10 +26,19 @@ use thalweg_storage::StorageError;
 use crate::append::own;
 use crate::cores::Core;
 use crate::creation;
+use crate::metrics::ClientName;
 use crate::refused::Refused;
+use crate::usage::Sent;
 
 /// The first level of `share.version` with dead-letter queues.
 const SINCE: i16 = 2;
+
+/// The user whose account has the dead letters. Its client ids are the groups.
+const ACCOUNTED_USER: &str = "(dead letters)";
+const GROUP_KEPT_CHARS: usize = 128;
+
+const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
+const COPY_HEADERS: &str = "thalweg.deadletterqueue.copy.headers.enable";
 
 /// A failure to write dead letters.
 #[derive(Debug, thiserror::Error)]
@@ -117,7 +126,7 @@ impl Core {
         // Check for a leader before taking memory.
         self.peers.leader_of(info).node.ok_or(Undelivered::Failed(ErrorCode::LeaderNotAvailable))?;
         let size_max_bytes = self.config().topic_config(&queue.configs).max_message_bytes;
-        let copied = self.copies_dead_letters(&hosted.key.group).then_some(letters.next()).flatten();
+        let copied = self.is_set_for(&hosted.key.group, COPY_RECORD).then_some(letters.next()).flatten();
         let read_bytes = copied.map_or(0, |_| DEAD_LETTERS_READ_BYTES.max(self.batch_size_max_bytes(hosted.group)));
         let written_bytes = if copied.is_some() { size_max_bytes } else { size_max_bytes.min(letters.size_bytes()) };
         let _memory = self.coordination.shares.letters_memory.take(read_bytes + written_bytes).await;
@@ -129,14 +138,23 @@ impl Core {
             // Copies need their batches decompressed, which can take long and wait for memory.
             Some((chunks, until)) => {
                 let _turn = self.budgets.recompressions.take(1).await;
-                let (letters, now) = (letters.clone(), self.wall_clock());
-                unblock(move || letters.round(Some(Copies { chunks: &chunks, until }), size_max_bytes, now)).await
+                let letters = letters.clone();
+                let now = self.wall_clock();
+                let with_headers = self.is_set_for(&hosted.key.group, COPY_HEADERS);
+                let build =
+                    move || letters.round(Some(Copies { chunks: &chunks, until, with_headers }), size_max_bytes, now);
+                unblock(build).await
             }
             None => letters.round(None, size_max_bytes, self.wall_clock()),
         };
         let round = round.map_err(|_| Undelivered::Failed(ErrorCode::MessageTooLarge))?;
-        let appended = own::append(self, &queue, index, round.batch.clone()).await;
-        appended.map(|()| round).map_err(Undelivered::Failed)
+        own::append(self, &queue, index, round.batch.clone()).await.map_err(Undelivered::Failed)?;
+
+        let client_id = hosted.key.group.chars().take(GROUP_KEPT_CHARS).collect();
+        let writer = Arc::new(ClientName { user: ACCOUNTED_USER.into(), client_id, address: None });
+        let size_bytes = u32::try_from(round.batch.len()).unwrap_or(u32::MAX);
+        self.clients.tallies.note_written(&writer, Sent { group: info.group, size_bytes, producer: ProducerId(-1) });
+        Ok(round)
     }
 
     /// The dead-letter topic of a group. Creates it if it is missing and the settings allow that.
@@ -160,11 +178,10 @@ impl Core {
         }
     }
 
-    fn copies_dead_letters(&self, group: &str) -> bool {
+    fn is_set_for(&self, group: &str, key: &str) -> bool {
         let image = self.image();
-        let own = image.group_configs.get(group);
-        let copies = own.and_then(|own| own.get("errors.deadletterqueue.copy.record.enable"));
-        copies.is_some_and(|copies| copies.trim().eq_ignore_ascii_case("true"))
+        let text = image.group_configs.get(group).and_then(|own| own.get(key));
+        text.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
     }
 
     /// Reads batches from `next` on, and returns them with their end offset. `None` if the log has none any more.

@@ -4,9 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::channel::oneshot;
-use thalweg_coordinator::share::partition::{KeptState, ShareLimits, StateChange};
+use thalweg_coordinator::share::partition::{Backoff, KeptState, ShareLimits, StateChange};
 use thalweg_coordinator::share::{Ask, Errand, Response, STATE_TOPIC, ShareStateConfig, ShareStateShard, StateKey};
 use thalweg_model::config::group::share_reset::ShareReset;
+use thalweg_model::config::{Overrides, group};
 use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARE_PARTITIONS_PER_CORE_MAX};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::state_memory::Kind as MemoryKind;
@@ -62,6 +63,20 @@ pub struct ShareGroupSettings {
     pub read_committed: bool,
 }
 
+/// `None` unless the group has set a delay.
+fn backoff(own: &Overrides) -> Option<Backoff> {
+    let first_ms = group::setting(own, "thalweg.share.redelivery.delay.ms")?;
+    if first_ms == 0 {
+        return None;
+    }
+    Some(Backoff {
+        first_ms,
+        factor: group::setting_or_default(own, "thalweg.share.redelivery.delay.factor")?,
+        max_ms: group::setting_or_default(own, "thalweg.share.redelivery.delay.max.ms")?,
+        jitter: group::setting_or_default(own, "thalweg.share.redelivery.delay.jitter")?,
+    })
+}
+
 impl Core {
     pub fn share_settings(&self, group: &str) -> ShareGroupSettings {
         let image = self.image();
@@ -78,6 +93,7 @@ impl Core {
                 records_in_flight_max: i64::from(number("share.partition.max.record.locks", broker.max_record_locks)),
                 may_renew: text("share.renew.acknowledge.enable") != Some("false"),
                 dead_letters: self.dead_letter_queue_of(group).is_some(),
+                backoff: own.and_then(|own| backoff(own)),
             },
             reset: text("share.auto.offset.reset").and_then(ShareReset::parse).unwrap_or_default(),
             read_committed: text("share.isolation.level") == Some("read_committed"),
@@ -128,7 +144,8 @@ impl Core {
         let settings = self.share_settings(&hosted.key.group);
         match self.read_share(hosted, settings.reset).await {
             Ok(kept) => {
-                hosted.begin(&kept, settings.limits);
+                hosted.begin(&kept, settings.limits, self.now().monotonic);
+                self.coordination.shares.alarm.set(hosted.next_deadline());
                 // Resume pending dead letters. The previous leader may already have written some of them.
                 self.bury(hosted, (i64::MIN, i64::MAX));
             }
@@ -243,7 +260,7 @@ impl Core {
         self.coordination.shares.remove(code, |other| std::ptr::eq(other, &raw const **hosted));
     }
 
-    /// Releases acquisition locks as they expire.
+    /// Releases acquisition locks as they expire, and ends delays.
     pub(super) async fn run_holds(self) {
         loop {
             self.coordination.shares.alarm.wait(|| self.now().monotonic).await;
@@ -269,8 +286,8 @@ impl Core {
             if let Ok(Some(change)) = expired {
                 // No request waits for this write.
                 drop(self.keep_share(&hosted, change));
-                hosted.wake();
             }
+            hosted.wake();
         }
     }
 

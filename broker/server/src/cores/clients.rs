@@ -15,11 +15,13 @@ use crate::clients::fetch::session::FetchSessions;
 use crate::clients::fetch::watch::Watch;
 use crate::clients::share_sessions::ShareSessions;
 use crate::quota::Quotas;
+use crate::usage::Tallies;
 
 /// Connections, and the state that outlives a request.
 pub(crate) struct Clients {
     pub(crate) connections: Connections,
     pub(crate) quotas: Quotas,
+    pub(crate) tallies: Tallies,
     pub(crate) fetch_sessions: RefCell<FetchSessions>,
     /// The sessions of the members that hash to this core.
     pub(crate) share_sessions: RefCell<ShareSessions>,
@@ -36,6 +38,7 @@ impl Clients {
         Self {
             connections: Connections::default(),
             quotas: Quotas::default(),
+            tallies: Tallies::new(Arc::clone(&shared.usage)),
             fetch_sessions: RefCell::new(FetchSessions::new(
                 core,
                 shared.cores,

@@ -42,6 +42,7 @@ use crate::security::sasl::{Kerberos, ProviderKeys};
 use crate::security::token_index::TokenIndex;
 use crate::service_manager::StartStatus;
 use crate::telemetry::Telemetry;
+use crate::usage::Inbox;
 
 /// The interval between checks for a shutdown request. Each check wakes an idle core, and the core serves until it
 /// notices the request.
@@ -77,6 +78,8 @@ pub struct Shared {
     pub(crate) board: Arc<ImageBoard>,
     pub(crate) services: Services,
     pub audit: Arc<Audit>,
+    /// The way to the node's accounts.
+    pub(crate) usage: Arc<Inbox>,
     /// The keys of the identity providers that sign clients' bearer tokens.
     pub provider_keys: ProviderKeys,
     pub kerberos: Kerberos,
@@ -244,6 +247,7 @@ impl Shared {
             share_slots: Slots::new(config.share.max_share_sessions),
             services: Services::new(config),
             audit: Arc::new(Audit::new(config)),
+            usage: Arc::new(Inbox::new(config.cores)),
             provider_keys: ProviderKeys::default(),
             kerberos: Kerberos::default(),
             ignored_settings: Vec::new(),

@@ -17,6 +17,7 @@ pub mod share;
 pub mod split;
 pub mod stepwise;
 pub mod streams;
+mod teams;
 pub mod topics;
 pub mod transactions;
 pub mod twins;

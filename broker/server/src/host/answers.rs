@@ -13,6 +13,7 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
 
+use crate::accounting;
 use crate::coordination::{resets, stale_commits};
 use crate::cores::Core;
 
@@ -77,6 +78,11 @@ impl Core {
             Question::Ends(groups) => last_resort::log_ends(&self, groups).await,
             Question::Backlogs(positions) => Reply::Backlogs(crate::scrape::backlogs_here(&self, positions).await),
             Question::SecretsKey => Reply::SecretsKey(self.shared.config.secret_keys.first().map(|key| key.id.clone())),
+            Question::Usage(question) => {
+                let answer = accounting::answer(&self, question).await;
+                answer.map_or_else(|| Reply::Refused("the accounts are not available".to_owned()), Reply::Usage)
+            }
+            Question::Stored(prefixes) => Reply::Stored(accounting::spaces::measure_here(&self, &prefixes).await),
             Question::Metadata => {
                 let asked = self.on(CoreId::FIRST, |core| async move { recovery::describe(&core).await }).await;
                 asked.map_or_else(|stopping| Reply::Refused(stopping.to_string()), Reply::Metadata)

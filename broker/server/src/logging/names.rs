@@ -6,6 +6,7 @@ use std::borrow::Cow;
 
 /// The loggers directly below `thalweg_broker`.
 pub(super) const BROKER_LOGGERS: &[&str] = &[
+    "accounting",
     "admin",
     "allocator",
     "append",
@@ -48,6 +49,7 @@ pub(super) const BROKER_LOGGERS: &[&str] = &[
     "telemetry",
     "timeline",
     "traces",
+    "usage",
 ];
 
 /// The logger of an event's target, which is usually a module's path.

@@ -18,7 +18,7 @@ mod stages;
 mod table;
 mod throttled;
 
-pub(crate) use self::clients::ClientUsage;
+pub(crate) use self::clients::{ClientName, ClientUsage};
 pub use self::node::Metrics;
 pub(crate) use self::recorder::Recorder;
 pub(crate) use self::series::Series;

@@ -125,7 +125,7 @@ pub(super) async fn write_answers(
             }
         }
 
-        if let Some(request) = timeline.finish(core.id, &client, response.size_bytes, client.touch()) {
+        if let Some(request) = timeline.finish(&client, response.size_bytes, client.touch()) {
             report(&core, &request);
         }
         if let Sequel::Close(why) = sequel {

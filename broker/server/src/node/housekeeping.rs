@@ -1,5 +1,6 @@
 //! The periodic work of a core.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -7,6 +8,7 @@ use thalweg_cluster::controller::publish;
 use thalweg_model::CoreId;
 use thalweg_model::limits::HOUSEKEEPING_INTERVAL;
 use thalweg_model::state_memory::StateMemory;
+use thalweg_reactor::{spawn, unblock};
 use thalweg_replica::replication;
 
 use super::open_files::FileShortage;
@@ -15,6 +17,9 @@ use crate::cores::loans::Loans;
 
 /// The minimum interval between warnings about exhausted state memory.
 const REFUSALS_TOLD_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The interval at which a core passes its tallies to the node's accounts.
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(4);
 
 /// The number of requests rejected for lack of state memory as of the last warning, and its time.
 #[derive(Default)]
@@ -44,6 +49,7 @@ pub(super) async fn run_housekeeping(core: Core) {
     let mut refusals = Refusals::default();
     let mut file_shortage = FileShortage::default();
     let mut loans = Loans::new(&core);
+    let mut handed_over_at = Instant::now();
     loop {
         thalweg_reactor::sleep(HOUSEKEEPING_INTERVAL).await;
         let idle_max = core.shared.config.connections_max_idle;
@@ -66,6 +72,11 @@ pub(super) async fn run_housekeeping(core: Core) {
             refusals.tell(&core.shared.state_memory, Instant::now());
             core.shared.report_ignored_settings(&core.config());
         }
+        if handed_over_at.elapsed() >= HANDOVER_INTERVAL {
+            handed_over_at = Instant::now();
+            core.clients.tallies.hand_over();
+            review_clients(&core);
+        }
         core.stock_producer_ids();
         // The controller's leader caches the result for later requests.
         let _ = publish::look_at_quorum(&core);
@@ -74,5 +85,14 @@ pub(super) async fn run_housekeeping(core: Core) {
             health.is_full.store(core.store.is_disk_full(), Ordering::Relaxed);
             health.damaged_replicas.store(core.store.damaged().len(), Ordering::Relaxed);
         }
+    }
+}
+
+/// Without scrapes, nothing else would let go of closed connections.
+fn review_clients(core: &Core) {
+    if core.id == CoreId::FIRST && core.shared.metrics.clients.has_arrivals() {
+        let shared = Arc::clone(&core.shared);
+        let clients_max = core.config().monitoring.clients_max;
+        spawn(unblock(move || shared.metrics.clients.review(clients_max))).detach();
     }
 }

@@ -13,7 +13,7 @@ use thalweg_reactor::{Class, spawn_in, yield_now};
 use thalweg_replica::replication::{self, ReplicaHost as _, lifecycle};
 
 use crate::cores::Core;
-use crate::drives;
+use crate::{accounting, drives};
 
 /// Their state fits a CPU's cache.
 const REPLICAS_PER_WAVE: usize = 64;
@@ -66,6 +66,8 @@ pub(super) fn run_tasks(core: &Core) {
             Class::Background,
             drives::quarantine::watch(Arc::clone(&core.shared.node), Arc::clone(&core.shared.metrics.quarantine_bytes)),
         );
+        core.in_class(Class::Background, accounting::run_measurements(core.clone()));
+        core.in_class(Class::Background, accounting::spaces::run_budgets(core.clone()));
         core.in_background(owed_votes::run_owed_votes(core.clone()));
         core.in_background(more_voters::run_more_voters(core.clone()));
         core.in_class(Class::Background, balance::growth::run_growth(core.clone()));

@@ -32,6 +32,7 @@ use crate::metrics::Recorder;
 use crate::replicas::{forgetting, watched_drives};
 use crate::startup_io::{explain_ring_error, run_alone};
 use crate::traces::{Tracer, start_exporter};
+use crate::usage::Keeper;
 use crate::{drives, scrape};
 
 const WAITING_FOR_VOTERS: &str = "waiting for a majority of the controller's voters";
@@ -40,6 +41,7 @@ const WAITING_FOR_VOTERS: &str = "waiting for a majority of the controller's vot
 pub struct Node {
     threads: Vec<Thread<()>>,
     audit: crate::audit::Writer,
+    accounts: Keeper,
 }
 
 impl Node {
@@ -48,6 +50,7 @@ impl Node {
         for thread in self.threads {
             thread.join().map_err(|_| "a reactor panicked".to_owned())?;
         }
+        self.accounts.close();
         self.audit.close()
     }
 }
@@ -87,6 +90,9 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
     let exporter = start_exporter(&shared.node, &shared.metrics)
         .map_err(|error| format!("cannot start the thread for traces: {error}"))?;
     let audit = crate::audit::Writer::start(&shared.audit, &shared.config.audit)?;
+    let with_image = Arc::clone(shared);
+    let accounts =
+        Keeper::start(&shared.usage, Arc::clone(&shared.node), move || with_image.services.image.load_full())?;
     let listings = Listings::default();
     for (core, ends) in connect(shared.cores).into_iter().enumerate() {
         let cpu = cpus.next();
@@ -101,7 +107,7 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
                 })?;
         threads.push(thread);
     }
-    Ok(Node { threads, audit })
+    Ok(Node { threads, audit, accounts })
 }
 
 /// With `thalweg.cpu.pin`, checks that each core can have its own CPU.

@@ -32,6 +32,7 @@ impl Core {
             thalweg_reactor::sleep(DRAIN_INTERVAL).await;
         }
         self.clients.connections.close_all();
+        self.clients.tallies.hand_over();
         self.take_turn();
         self.peers.stop();
         // Cancel all tasks that could append.

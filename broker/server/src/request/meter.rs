@@ -196,7 +196,7 @@ impl Meter {
             let time = until.saturating_duration_since(Instant::now());
             self.core.shared.metrics.throttled.add(kind, time);
             if let Some(usage) = self.client.usage() {
-                usage.note_throttled(self.core.id, time);
+                usage.note_throttled(time);
             }
         }
     }

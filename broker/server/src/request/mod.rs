@@ -17,6 +17,7 @@ use bytes::Bytes;
 use thalweg_protocol::header::TAGGED_FIELDS_MAX;
 use thalweg_protocol::request::{CheckedBody, GuardError};
 use thalweg_protocol::{DecodeError, Encodable, ErrorCode, ErrorCodes, HeaderVersion, StrBytes};
+use thalweg_raft_types::GroupId;
 
 pub use self::allowance::{Allowance, OverBudget};
 pub use self::answer::{Answer, Pending, Starting, encode, encode_small};
@@ -55,6 +56,13 @@ impl Context {
         response.for_each_error(&mut |code| {
             self.note_error(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError));
         });
+    }
+
+    /// Counts records of a partition in the client's account.
+    pub(crate) fn account_read(&self, group: GroupId, size_bytes: usize) {
+        if let Some(client) = self.client.accounted_name() {
+            self.core.clients.tallies.note_read(client, group, size_bytes);
+        }
     }
 
     /// Counts an error in metrics. Ignores [`ErrorCode::None`].

@@ -33,7 +33,10 @@ pub(super) fn report(series: &mut Series, shared: &Shared) {
             let mirrors = image.mirrors(link).filter(|(_, mirror)| mirror.stage != Stage::Promoted);
             let stopped = mirrors.flat_map(|(_, mirror)| &mirror.partitions).filter(|it| it.stop.is_some());
             series.add(Metric::link_stopped_partitions, own, stopped.count());
-            let faults = progress.problems.iter().filter(|line| !Problem::is_among(line, &[Problem::HiddenCommits]));
+            let faults = progress
+                .problems
+                .iter()
+                .filter(|line| !Problem::is_among(line, &[Problem::HiddenCommits, Problem::Misfits]));
             series.add(Metric::link_problems, own, faults.count());
             series.add(Metric::link_stranded_records, own, progress.stranded.values().sum::<i64>());
             series.add(Metric::link_unfenced_topics, own, image.unfenced_sources(link).count());

@@ -93,6 +93,7 @@ fn gather(shared: &Shared, query: &Query, asked: Instant) -> Series {
     let names_lag = !query.prefixes.is_empty() && query.wants(Metric::group_lag_records, detail);
     let lag_since = asked.checked_sub(config.monitoring.lag_interval).filter(|_| !names_lag).unwrap_or(asked);
     report_groups(&mut series, sources, lag_since, detail);
+    shared.metrics.clients.review(config.monitoring.clients_max);
     shared.metrics.report(&mut series);
     cluster::report(&mut series, &shared.figures);
     process::report(&mut series, shared, config);

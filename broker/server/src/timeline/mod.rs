@@ -7,7 +7,6 @@ pub(crate) mod slow_log;
 use std::cell::{Cell, OnceCell};
 use std::time::Instant;
 
-use thalweg_model::CoreId;
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::{ErrorCode, StrBytes};
 use thalweg_raft_types::GroupId;
@@ -111,14 +110,13 @@ impl Timeline {
     #[inline]
     pub(crate) fn finish<'a>(
         &'a self,
-        core: CoreId,
         client: &'a Client,
         response_bytes: usize,
         now: Instant,
     ) -> Option<Finished<'a>> {
         let error = self.error.get();
         if let Some(usage) = client.usage() {
-            usage.note_request(core, self.request_bytes, response_bytes, error);
+            usage.note_request(self.request_bytes, response_bytes, error);
         }
 
         let ready = self.ready.get().unwrap_or(now);

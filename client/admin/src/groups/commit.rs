@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use thalweg_client::coordinator::{KEYS_PER_REQUEST_MAX, Key};
-use thalweg_client::{Brokers, Result, To, check, text, topic_name};
+use thalweg_client::coordinator::{KEYS_PER_REQUEST_MAX, Key, is_moving};
+use thalweg_client::{Brokers, Error, Result, To, check, text, topic_name};
 use thalweg_protocol::Request;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::{GroupId, OffsetCommitRequest, OffsetCommitResponse};
@@ -20,16 +20,21 @@ pub(super) struct Commit<'a> {
     pub(super) changes: &'a [Change],
 }
 
+/// The partitions that a coordinator has refused, by topic and index. It has taken the others.
+pub(super) type Refusals = BTreeMap<(String, i32), Error>;
+
 /// A request that sets the offsets of a single group.
 pub(super) trait CommitRequest: Request {
     fn of(group: &str, changes: &[Change]) -> Self;
 
-    /// The first error.
-    fn check(group: &str, answer: &Self::Response) -> Result<()>;
+    fn refusals(group: &str, answer: &Self::Response) -> Result<Refusals>;
 }
 
 /// The requests take no list of groups, so those for one coordinator are in flight together.
-pub(super) async fn send<Q: CommitRequest>(brokers: &mut impl Brokers, commits: &[Commit<'_>]) -> Vec<Result<()>> {
+pub(super) async fn send<Q: CommitRequest>(
+    brokers: &mut impl Brokers,
+    commits: &[Commit<'_>],
+) -> Vec<Result<Refusals>> {
     let keys: Vec<Key<'_>> = commits.iter().map(|commit| Key::Group(commit.group)).collect();
     let mut routing = Routing::new(keys, Instant::now() + brokers.timeout());
     while let Some(by_node) = routing.next_round(brokers).await {
@@ -49,10 +54,20 @@ async fn send_piece<Q: CommitRequest>(
     brokers: &mut impl Brokers,
     to: To,
     commits: &[&Commit<'_>],
-) -> Result<Vec<Result<()>>> {
+) -> Result<Vec<Result<Refusals>>> {
     let requests: Vec<Q> = commits.iter().map(|commit| Q::of(commit.group, commit.changes)).collect();
     let answers = brokers.call_all(to, &requests).await?;
-    Ok(commits.iter().zip(&answers).map(|(commit, answer)| Q::check(commit.group, answer)).collect())
+    Ok(commits.iter().zip(&answers).map(|(commit, answer)| judge(commit, Q::refusals(commit.group, answer)?)).collect())
+}
+
+/// Fails if nothing was committed, or if the whole commit must be repeated.
+fn judge(commit: &Commit<'_>, refusals: Refusals) -> Result<Refusals> {
+    let is_total = refusals.len() >= commit.changes.len();
+    let is_passing = |error: &Error| error.code().is_some_and(|code| is_moving(code.code()));
+    match refusals.values().find(|error| is_total || is_passing(error)) {
+        Some(error) => Err(error.clone()),
+        None => Ok(refusals),
+    }
 }
 
 impl CommitRequest for OffsetCommitRequest {
@@ -76,14 +91,17 @@ impl CommitRequest for OffsetCommitRequest {
     }
 
     /// An error of the whole group is repeated for every partition.
-    fn check(group: &str, answer: &OffsetCommitResponse) -> Result<()> {
+    fn refusals(group: &str, answer: &OffsetCommitResponse) -> Result<Refusals> {
+        let mut refusals = Refusals::new();
         for topic in &answer.topics {
             for partition in &topic.partitions {
                 let index = partition.partition_index;
                 let what = format!("cannot reset group `{group}` in partition {index} of topic `{}`", topic.name.0);
-                check(&what, partition.error_code)?;
+                if let Err(error) = check(&what, partition.error_code) {
+                    refusals.insert((topic.name.0.to_string(), index), error);
+                }
             }
         }
-        Ok(())
+        Ok(refusals)
     }
 }

@@ -5,6 +5,7 @@ pub mod committed;
 pub mod lag;
 pub mod members;
 pub mod reset;
+pub mod retry;
 pub mod share_offsets;
 mod target;
 

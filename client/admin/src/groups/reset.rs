@@ -7,18 +7,19 @@ use serde::Serialize;
 use thalweg_client::Brokers;
 use thalweg_client::metadata::Topic;
 use thalweg_client::offsets::TopicOffsets;
+use thalweg_messages::admin::AdminRequest;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, OffsetCommitRequest};
 
 use super::Listed;
-use super::commit::{self, Commit};
+use super::commit::{self, Commit, Refusals};
 use super::committed::{self, Offsets, Reader};
 pub use super::target::Target;
 use super::target::{Known, moved};
 use crate::extents::{Extent, Extents};
 use crate::lists::merge;
 use crate::scope::{self, Scope, Topics};
-use crate::{Error, Result};
+use crate::{Error, Result, nodes};
 
 #[derive(Debug, Clone)]
 pub struct Goal {
@@ -28,6 +29,16 @@ pub struct Goal {
     pub targets: Targets,
     /// A group that does not exist becomes a share group.
     pub creates_share_group: bool,
+    pub members: Members,
+}
+
+/// The treatment of a consumer group's members. A share group must have none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Members {
+    /// A group with members is refused.
+    Refuse,
+    /// They lose their partitions, and join again at the new offsets. Only Thalweg can do that (ADR 0078).
+    Fence,
 }
 
 #[derive(Debug, Clone)]
@@ -55,6 +66,7 @@ pub struct Change {
 pub struct Plan {
     group: String,
     is_share: bool,
+    fences_members: bool,
     pub changes: Vec<Change>,
     /// The offsets of each change's log.
     logs: Vec<Range<i64>>,
@@ -99,14 +111,15 @@ pub async fn plan(brokers: &mut impl Brokers, all: &[Listed], goals: &[Goal]) ->
 
 async fn draft<'a>(brokers: &mut impl Brokers, all: &[Listed], goals: &'a [Goal]) -> Vec<Result<Draft<'a>>> {
     let by_name: BTreeMap<&str, &Listed> = all.iter().map(|listed| (listed.group.as_str(), listed)).collect();
-    let listed: Vec<&Listed> = goals.iter().filter_map(|goal| by_name.get(goal.group.as_str()).copied()).collect();
-    let mut checks = check_idle(brokers, &listed).await.into_iter();
+    let must_be_idle = |goal: &Goal| {
+        by_name.get(goal.group.as_str()).copied().filter(|listed| goal.members == Members::Refuse || listed.is_share())
+    };
+    let mut checks = check_idle(brokers, &goals.iter().filter_map(must_be_idle).collect::<Vec<_>>()).await.into_iter();
 
     let mut idle = Vec::new();
     for goal in goals {
-        let listed = by_name.get(goal.group.as_str());
-        let is_share = listed.is_some_and(|listed| listed.is_share());
-        let check = if listed.is_some() { checks.next() } else { None };
+        let is_share = by_name.get(goal.group.as_str()).is_some_and(|listed| listed.is_share());
+        let check = must_be_idle(goal).and_then(|_| checks.next());
         idle.push(check.unwrap_or(Ok(())).map(|()| Reader { group: &goal.group, is_share }));
     }
     let readers: Vec<Reader<'_>> = idle.iter().flatten().copied().collect();
@@ -124,7 +137,7 @@ async fn draft<'a>(brokers: &mut impl Brokers, all: &[Listed], goals: &'a [Goal]
 pub async fn commit(brokers: &mut impl Brokers, plans: &[Plan]) -> Vec<Result<()>> {
     let mut of_share_groups = Vec::new();
     let mut of_others = Vec::new();
-    for plan in plans {
+    for plan in plans.iter().filter(|plan| !plan.fences_members) {
         let commits = if plan.is_share { &mut of_share_groups } else { &mut of_others };
         commits.push(Commit { group: &plan.group, changes: &plan.changes });
     }
@@ -132,11 +145,17 @@ pub async fn commit(brokers: &mut impl Brokers, plans: &[Plan]) -> Vec<Result<()
     let mut of_share_groups =
         commit::send::<AlterShareGroupOffsetsRequest>(brokers, &of_share_groups).await.into_iter();
     let mut of_others = commit::send::<OffsetCommitRequest>(brokers, &of_others).await.into_iter();
-    let outcomes = plans.iter().filter_map(|plan| {
-        let outcome = if plan.is_share { of_share_groups.next() } else { of_others.next() };
-        Some(outcome?.map_err(|error| plan.explain(error)))
-    });
-    outcomes.collect()
+
+    let mut outcomes = Vec::new();
+    for plan in plans {
+        if plan.fences_members {
+            outcomes.push(nodes::call_thalweg(brokers, &plan.fencing_request()).await.map(drop));
+        } else {
+            let outcome = if plan.is_share { of_share_groups.next() } else { of_others.next() };
+            outcomes.extend(outcome.map(|outcome| plan.explain(outcome)));
+        }
+    }
+    outcomes
 }
 
 impl Goal {
@@ -151,7 +170,9 @@ impl Goal {
 impl Plan {
     fn new(draft: Draft<'_>, topics: &Topics, extents: &Extents) -> Result<Self> {
         let Draft { goal, is_share, committed, partitions } = draft;
-        let mut plan = Self { group: goal.group.clone(), is_share, changes: Vec::new(), logs: Vec::new() };
+        let fences_members = goal.members == Members::Fence && !is_share;
+        let mut plan =
+            Self { group: goal.group.clone(), is_share, fences_members, changes: Vec::new(), logs: Vec::new() };
         for (name, named) in partitions {
             let topic = topics.get(&name)?;
             let lookups = Lookups { topic: &name, extent: extents.of(&name, goal.time_ms())? };
@@ -169,14 +190,26 @@ impl Plan {
         }
     }
 
-    fn explain(&self, refusal: thalweg_client::Error) -> Error {
-        match refusal.code() {
+    fn fencing_request(&self) -> AdminRequest {
+        let mut offsets = BTreeMap::<String, BTreeMap<i32, i64>>::new();
+        for change in &self.changes {
+            offsets.entry(change.topic.clone()).or_default().insert(change.partition, change.after);
+        }
+        AdminRequest::ResetGroup { group: self.group.clone(), offsets }
+    }
+
+    fn explain(&self, outcome: thalweg_client::Result<Refusals>) -> Result<()> {
+        let refusals = outcome.map_err(|refusal| match refusal.code() {
             // The coordinator's errors for a commit without a member id, in a group that has members.
             Some(code @ (ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration)) => {
                 Error::GroupRejoined { group: self.group.clone(), code }
             }
             _ => refusal.into(),
-        }
+        })?;
+        let Some(error) = refusals.values().next().cloned() else { return Ok(()) };
+
+        let is_done = |change: &&Change| !refusals.contains_key(&(change.topic.clone(), change.partition));
+        Err(Error::PartlyReset { done: self.changes.iter().filter(is_done).cloned().collect(), error })
     }
 
     fn add(&mut self, lookups: &Lookups<'_>, partition: i32, targets: &Targets, committed: &Offsets) -> Result<()> {

@@ -16,7 +16,7 @@ use thalweg_protocol::messages::{
     DescribeShareGroupOffsetsResponse, GroupId,
 };
 
-use super::commit::{self, Commit, CommitRequest};
+use super::commit::{self, Commit, CommitRequest, Refusals};
 use super::committed::{Committed, Offsets};
 use super::ids;
 use super::reset::Change;
@@ -26,7 +26,8 @@ use crate::lists::only;
 
 /// Sets one share group's start offsets.
 pub async fn alter(brokers: &mut impl Brokers, group: &str, changes: &[Change]) -> Result<()> {
-    Ok(only(commit::send::<AlterShareGroupOffsetsRequest>(brokers, &[Commit { group, changes }]).await)?)
+    let refusals = only(commit::send::<AlterShareGroupOffsetsRequest>(brokers, &[Commit { group, changes }]).await)?;
+    refusals.into_values().next().map_or(Ok(()), |error| Err(error.into()))
 }
 
 impl ListRequest for DescribeShareGroupOffsetsRequest {
@@ -84,18 +85,22 @@ impl CommitRequest for AlterShareGroupOffsetsRequest {
         Self::default().with_group_id(GroupId(text(group))).with_topics(topics.collect())
     }
 
-    fn check(group: &str, answer: &AlterShareGroupOffsetsResponse) -> thalweg_client::Result<()> {
+    fn refusals(group: &str, answer: &AlterShareGroupOffsetsResponse) -> thalweg_client::Result<Refusals> {
         let what = format!("cannot reset the offsets of group `{group}`");
         check_with_message(&what, answer.error_code, answer.error_message.as_deref())?;
+
+        let mut refusals = Refusals::new();
         for topic in &answer.responses {
-            if let Some(partition) = topic.partitions.iter().find(|partition| partition.error_code != 0) {
-                let what = format!(
-                    "cannot reset group `{group}` in partition {} of topic `{}`",
-                    partition.partition_index, topic.topic_name.0
-                );
-                check_with_message(&what, partition.error_code, partition.error_message.as_deref())?;
+            let name = topic.topic_name.as_str();
+            for partition in &topic.partitions {
+                let index = partition.partition_index;
+                let what = format!("cannot reset group `{group}` in partition {index} of topic `{name}`");
+                if let Err(error) = check_with_message(&what, partition.error_code, partition.error_message.as_deref())
+                {
+                    refusals.insert((name.to_owned(), index), error);
+                }
             }
         }
-        Ok(())
+        Ok(refusals)
     }
 }

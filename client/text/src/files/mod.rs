@@ -1,5 +1,6 @@
 //! Records from files as spreadsheets, editors and shells save them.
 
+pub mod cells;
 pub mod csv;
 pub mod intake;
 pub mod json;

@@ -11,4 +11,5 @@ mod runbooks;
 pub(crate) mod schemas;
 pub(crate) mod settings;
 pub(crate) mod store;
+pub(crate) mod teams;
 pub(crate) mod topics;

@@ -128,9 +128,7 @@ pub(crate) async fn copy(visit: &Visit) -> Result<Reply> {
             .effect(format!("This writes {records} of `{name}` to `{target_name}`, with their keys and headers."));
         Ok(target
             .describe(plan, Some(topic.partitions.len()), expired)
-            .effects(
-                filter.map(|text| format!("Only those that match `{text}` are copied. The command has no filter.")),
-            )
+            .effects(filter.map(|text| format!("Only those that match `{text}` are copied.")))
             .effect("Records of aborted transactions are left out."))
     };
     Form::new("Copy records", "Copy", back(name))

@@ -7,12 +7,12 @@ use thalweg_schema::Format;
 use thalweg_schema::json::Json;
 use thalweg_schema::wire::{SchemaKey, Side};
 use thalweg_text::files::intake::Intake;
+use thalweg_text::filter::Field;
 
 use super::catalog::Catalog;
 use super::download::Lines;
 use super::encode::{Encoder, Encoders};
 use super::file::ReadFile;
-use super::filter::Field;
 use super::lens::{Fate, Lens, Look, Seen};
 use super::masks::Masks;
 use super::query::{Appearance, Query};

@@ -7,10 +7,13 @@ use std::collections::HashSet;
 use serde::{Deserialize, Serialize};
 use thalweg_coordinator::group::{OFFSETS_TOPIC, readable};
 use thalweg_decoder::{Serial, Shelf};
+use thalweg_protocol::ProducerId;
 use thalweg_protocol::records::{BatchHeader, RecordRef};
 use thalweg_schema::json::Json;
 use thalweg_schema::wire::{Framed, SchemaKey, Side};
 use thalweg_schema::{Error, Format, Schema, decode_without_schema};
+pub(super) use thalweg_text::filter::as_text;
+use thalweg_text::filter::{Content, as_integer};
 
 use super::catalog::{Catalog, Found, Place, SCHEMAS_MAX, Wanted};
 use super::masks::Masks;
@@ -81,6 +84,7 @@ pub(super) struct Seen<'a> {
     record: RecordRef<'a>,
     pub(super) partition: i32,
     pub(super) timestamp_ms: i64,
+    pub(super) producer: ProducerId,
     pub(super) fate: Fate,
     key: OnceCell<Part<'a>>,
     value: OnceCell<Part<'a>>,
@@ -172,16 +176,6 @@ impl<'a> Lens<'a> {
     }
 }
 
-/// A key of Kafka's `IntegerSerializer` or `LongSerializer`, with its label.
-fn as_integer(bytes: &[u8]) -> Option<(&'static str, Json)> {
-    let (label, number) = match bytes.len() {
-        4 => ("int32", i32::from_be_bytes(bytes.try_into().ok()?).into()),
-        8 => ("int64", i64::from_be_bytes(bytes.try_into().ok()?)),
-        _ => return None,
-    };
-    as_text(bytes).is_none().then(|| (label, number.into()))
-}
-
 /// A message may follow the id of a schema that is gone.
 pub(super) fn as_protobuf(bytes: &[u8]) -> Option<Json> {
     let after_id = || decode_without_schema(Framed::of(bytes, None)?.message().ok()?.1);
@@ -200,14 +194,17 @@ impl Decoding<'_> {
 }
 
 impl Part<'_> {
-    /// The bytes, or the decoded JSON. A decoded string has no quotes.
-    pub(super) fn text(&self) -> Option<Cow<'_, [u8]>> {
+    pub(super) const fn content(&self) -> Content<'_> {
         match self {
-            Self::Bytes { bytes, .. } => Some((*bytes).into()),
-            Self::Decoded { json: Json::String(text), .. } => Some(text.as_bytes().into()),
-            Self::Decoded { json, .. } => Some(json.to_string().into_bytes().into()),
-            Self::Null | Self::Hidden => None,
+            Self::Null => Content::Null,
+            Self::Bytes { bytes, .. } => Content::Bytes(bytes),
+            Self::Decoded { json, .. } => Content::Decoded(json),
+            Self::Hidden => Content::Hidden,
         }
+    }
+
+    pub(super) fn text(&self) -> Option<Cow<'_, [u8]>> {
+        self.content().text()
     }
 
     /// Bytes that are an object or an array in JSON.
@@ -216,11 +213,6 @@ impl Part<'_> {
         let text = str::from_utf8(bytes).ok().filter(|text| text.len() <= DECODED_BYTES_MAX)?;
         text.trim_start().starts_with(['{', '[']).then(|| text.parse().ok())?
     }
-}
-
-/// Bytes that a person can read.
-pub(super) fn as_text(bytes: &[u8]) -> Option<&str> {
-    str::from_utf8(bytes).ok().filter(|text| !text.bytes().any(|byte| byte < b'\t'))
 }
 
 const fn format_name(format: Format) -> &'static str {
@@ -240,7 +232,8 @@ impl<'a> Seen<'a> {
         fate: Fate,
     ) -> Self {
         let timestamp_ms = record.timestamp(batch).0;
-        Self { lens, record, partition, timestamp_ms, fate, key: OnceCell::new(), value: OnceCell::new() }
+        let producer = batch.producer_id;
+        Self { lens, record, partition, timestamp_ms, producer, fate, key: OnceCell::new(), value: OnceCell::new() }
     }
 
     /// Without what it has decoded.
@@ -285,6 +278,11 @@ impl<'a> Seen<'a> {
     /// The record as it is stored. `None` if the topic has masks.
     pub(super) fn stored(&self) -> Option<&RecordRef<'a>> {
         (!self.lens.has_masks()).then_some(&self.record)
+    }
+
+    /// The record with its masked fields. It may only go back to the topic that it came from.
+    pub(super) const fn unmasked(&self) -> &RecordRef<'a> {
+        &self.record
     }
 
     fn part(&self, side: Side, bytes: Option<&'a [u8]>) -> Part<'a> {

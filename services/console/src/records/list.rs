@@ -6,14 +6,15 @@ use std::time::{Duration, Instant};
 
 use askama::Template;
 use thalweg_model::security::acl::Operation;
+use thalweg_text::filter::Field;
 
 use super::cursor;
-use super::filter::{Field, Search};
 use super::lens::Fate;
 use super::masks::Masks;
 use super::merge::{self, Bounds, Step};
 use super::query::{self, Query, Start};
 use super::row::{Row, Rows};
+use super::search::Search;
 use super::source::Source;
 use crate::http::Reply;
 use crate::limits::PAGE_ROWS;
@@ -120,7 +121,7 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
     let began = Instant::now();
     let query = Query::parse(&visit.query, crate::now_ms())?;
     let start = query.start;
-    let view = Rows { columns: columns(visit).map(Field::parse).collect::<Result<_>>()? };
+    let view = Rows { columns: columns(visit).map(Field::parse).collect::<Result<_, _>>()? };
     if view.columns.len() > COLUMNS_MAX {
         return Err(Problem::invalid(format!("The list has room for {COLUMNS_MAX} columns.")));
     }

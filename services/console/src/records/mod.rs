@@ -1,8 +1,8 @@
 //! A topic's records: reading, searching, downloading and writing them.
 //!
 //! ```text
-//! source (fetch) ─► in a decoder: sift ─► lens ─► masks ─► filter ─► a view ─┬► merge ─► list
-//!    └► catalog (schemas)                                                    └► sweep ─► record, download, copy
+//! source (fetch) ─► in a decoder: sift ─► lens ─► masks ─► search ─► a view ─┬► merge ─► list
+//!    └► catalog (schemas)                                                    └► sweep ─► record, download, copy, letters
 //! ```
 //!
 //! **Invariant:** a filter sees a record as its page shows it, so no search can probe a masked field.
@@ -15,16 +15,17 @@ mod cursor;
 mod download;
 mod encode;
 mod file;
-mod filter;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod lens;
+mod letters;
 mod list;
 mod masks;
 mod merge;
 mod query;
 mod record;
 mod row;
+mod search;
 mod sift;
 mod source;
 mod sweep;
@@ -37,6 +38,7 @@ use thalweg_decoder::child::Handler;
 
 pub(crate) use self::copy::{copy, send_again};
 pub(crate) use self::download::download;
+pub(crate) use self::letters::{letters, retry};
 pub(crate) use self::list::list;
 pub(crate) use self::record::{download_value, show};
 use self::sift::Sift;
@@ -50,6 +52,7 @@ pub const JOBS: &[Handler] = &[
     Handler::of::<Sift<download::Lines>>(),
     Handler::of::<Sift<copy::Stored>>(),
     Handler::of::<Sift<copy::Trial>>(),
+    Handler::of::<Sift<letters::Letters>>(),
     Handler::of::<encode::EncodeRecord>(),
     Handler::of::<encode::Sample>(),
     Handler::of::<file::ReadFile>(),

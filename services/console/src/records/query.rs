@@ -8,7 +8,7 @@ use thalweg_client::Brokers as _;
 use thalweg_client::offsets::Moment;
 use thalweg_text::time::format_ms;
 
-use super::filter::Search;
+use super::search::Search;
 use super::source::{Extent, Source};
 use crate::params::Params;
 use crate::problem::{Problem, Result};
@@ -78,6 +78,11 @@ impl Query {
             .operand(topic)
             .option("--from", from)
             .option("-p", &self.partitions)
+            .option("--filter", self.search.as_ref().map(Search::text))
+            .flag(
+                "--no-registry",
+                self.search.is_some() && matches!(self.appearance, Appearance::Text | Appearance::Bytes),
+            )
             .flag("-e", true)
             .flag("--json", true)
     }

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::ProducerId;
 use thalweg_schema::json::Json;
 use thalweg_text::encoding::hex;
 
@@ -16,7 +17,7 @@ use super::source::Source;
 use super::sweep::Sweep;
 use crate::http::Reply;
 use crate::limits::CODE_BYTES_MAX;
-use crate::pages::topics;
+use crate::pages::{teams, topics};
 use crate::params::{Params, address};
 use crate::problem::{Problem, Result};
 use crate::ui::{Cell, Code, Html, Link, Notice, Page, Syntax, Table, Tone, clipped, facts, format};
@@ -31,6 +32,7 @@ pub(super) struct Whole;
 #[derive(Serialize, Deserialize)]
 pub(super) struct Shown {
     timestamp_ms: i64,
+    producer_id: i64,
     fate: Fate,
     key: ShownPart,
     value: ShownPart,
@@ -152,6 +154,7 @@ impl View for Whole {
         let headers = record.headers().take(HEADERS_MAX);
         Shown {
             timestamp_ms: record.timestamp_ms,
+            producer_id: record.producer.0,
             fate: record.fate,
             key: ShownPart::of(record.key(), appearance),
             value: ShownPart::of(record.value(), appearance),
@@ -217,6 +220,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
             ("Time (UTC)", time),
             ("Partition", Cell::id(Some(partition))),
             ("Offset", Cell::id(Some(offset))),
+            ("Written by", teams::writer_cell(visit, topic, ProducerId(record.producer_id)).await),
         ]))
         .block(Html::named("record", notices.into_iter().chain(parts).chain(headers)));
     Ok(page.reply(visit))

@@ -1,8 +1,8 @@
 //! A record's line in the list.
 
 use serde::{Deserialize, Serialize};
+use thalweg_text::filter::{Field, Operand};
 
-use super::filter::{Field, Operand};
 use super::lens::{Decoding, Fate, Part, Seen, as_text};
 use super::query::Appearance;
 use super::sift::View;

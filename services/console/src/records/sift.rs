@@ -10,10 +10,11 @@ use thalweg_client::fetch::{Reading, Visit as Verdict};
 use thalweg_decoder::{Job, Shelf};
 use thalweg_protocol::records::RecordRefs;
 use thalweg_protocol::{FetchView, FetchedPartition};
+use thalweg_text::filter::Filter;
 
 use super::catalog::{Catalog, Wanted};
-use super::filter::{Filter, Search};
 use super::lens::{Fate, Lens, Look, Seen};
+use super::search::Search;
 use crate::limits::BATCH_BYTES_MAX;
 
 /// Nodes serve it from the first release on, and it needs no session.

@@ -18,10 +18,10 @@ use thalweg_service::Caller;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::catalog::Catalog;
-use super::filter::Search;
 use super::lens::Look;
 use super::masks::Masks;
 use super::query::Query;
+use super::search::Search;
 use super::sift::{FETCH_VERSION, Keep, Read, Sift, Sifted, Span, View};
 use crate::Console;
 use crate::clients::Purpose;

@@ -13,12 +13,13 @@ use crate::problem::{Problem, Result};
 use crate::visit::{On, Visit};
 
 /// The first segment of their paths, their labels, and whether they describe the cluster itself.
-const SECTIONS: [(&str, &str, bool); 9] = [
+const SECTIONS: [(&str, &str, bool); 10] = [
     ("", "Overview", true),
     ("nodes", "Nodes", true),
     ("topics", "Topics", false),
     ("groups", "Groups", false),
     ("schemas", "Schemas", false),
+    ("spaces", "Teams", false),
     ("links", "Links", true),
     ("connect", "Connect", true),
     ("store", "Store", true),
@@ -140,6 +141,7 @@ fn section_of(path: &str) -> &str {
         "partitions" => "",
         "balance" => "nodes",
         "create-topic" => "topics",
+        "create-space" | "usage" | "flow" => "spaces",
         "register-schema" | "set-compatibility" => "schemas",
         section => section,
     }

@@ -196,8 +196,16 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Option<S
     }
 
     let sealed: Vec<_> = view.in_stage(Stage::Sealed).iter().map(|seen| (seen.topic, seen.source_name)).collect();
-    let error = follow_settings(lead, &sealed).await.err().filter(|error| !remote::is_final(error))?;
-    Some(format!("for {}", Problem::TopicSettings.line(&error.to_string())))
+    match follow_settings(lead, &sealed).await {
+        Err(error) if !remote::is_final(&error) => {
+            Some(format!("for {}", Problem::TopicSettings.line(&error.to_string())))
+        }
+        Err(error) | Ok(Some(error)) => {
+            lead.tell(Problem::TopicSettings, Some(error.to_string()));
+            None
+        }
+        Ok(None) => None,
+    }
 }
 
 /// Takes mirrors with their names at the source. Returns the first failure of a single one.

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use thalweg_admin::groups;
 use thalweg_admin::groups::committed::{self, Reader};
 use thalweg_admin::list_gaps::ListGap;
+use thalweg_admin::nodes::is_unknown_request;
+use thalweg_admin::{groups, spaces};
 use thalweg_client::fetch::{self, FetchLimits, FetchedTopic, Session};
 use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
 use thalweg_client::{Brokers as _, To, check, error_name, text, topic_name};
 use thalweg_messages::link::{GroupOffset, LinkReply, LinkRequest, RemoteRequest};
+use thalweg_messages::space::SpaceList;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use thalweg_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
@@ -35,8 +37,6 @@ const RESOURCES_PER_REQUEST_MAX: usize = 500;
 const OWN_SOURCES: [i8; 2] = [1, 8];
 /// Version 0 lists only subscriptions to clients' metrics.
 const LIST_RESOURCES_VERSION: i16 = 1;
-/// The start of a refusal for a request that the release does not know. The second is that of 0.1.0.
-const UNKNOWN_REQUEST: [&str; 2] = ["unreadable admin request", "not understood"];
 
 /// `ConfigResource.Type`.
 pub(super) const fn resource_type(resource: Resource) -> i8 {
@@ -52,8 +52,9 @@ fn leader_of(partition: &Partition) -> Result<To> {
 }
 
 /// Whether a refusal means that the source's release or cluster level lacks the request.
-fn is_unsupported(code: ErrorCode, message: &str) -> bool {
-    code == ErrorCode::UnsupportedVersion || UNKNOWN_REQUEST.iter().any(|start| message.starts_with(start))
+fn is_unsupported(error: &thalweg_admin::Error) -> bool {
+    matches!(error, thalweg_admin::Error::Refused { code: ErrorCode::UnsupportedVersion, .. })
+        || is_unknown_request(error)
 }
 
 fn add_group(all: &mut Groups, listed: groups::Listed) {
@@ -254,12 +255,14 @@ impl SourceCluster for Kafka {
         access::quotas(&mut self.checked_client().await?).await
     }
 
+    async fn spaces(&self) -> Result<SpaceList> {
+        Ok(spaces::list(&mut self.checked_client().await?).await?)
+    }
+
     async fn ask(&self, request: RemoteRequest) -> Result<LinkReply> {
         let is_cut = matches!(request, RemoteRequest::Offer(_));
         match self.ask_links(To::Any, LinkRequest::Remote(request)).await {
-            Err(Error::Admin(thalweg_admin::Error::Refused { code, message })) if is_unsupported(code, &message) => {
-                Ok(LinkReply::Unsupported)
-            }
+            Err(Error::Admin(error)) if is_unsupported(&error) => Ok(LinkReply::Unsupported),
             Err(error) if is_cut => {
                 // A node whose drive hangs keeps responding with its old metadata.
                 self.client().await?.change_broker().await;

@@ -29,6 +29,7 @@ pub(super) fn version(call: &mut Call<'_>) -> Result<Response> {
         );
     }
     call.require_writable(&subject)?;
+    call.require_unprotected(&subject)?;
     if is_hard {
         call.require_unassociated(&subject)?;
     } else if call.state.live_versions(&subject).nth(1).is_none() && call.require_unassociated(&subject).is_err() {
@@ -81,6 +82,7 @@ impl Call<'_> {
             );
         }
         self.require_writable(subject)?;
+        self.require_unprotected(subject)?;
         self.require_unassociated(subject)?;
         let versions =
             self.state.versions(subject).iter().filter(|version| counted(is_hard).admits(version.is_deleted));
@@ -112,6 +114,13 @@ impl Call<'_> {
                 Referenced,
                 "One or more references exist to the schema {{magic=1,keytype=SCHEMA,subject={subject},version={version}}}."
             );
+        }
+        Ok(())
+    }
+
+    pub(super) fn require_unprotected(&self, subject: &Subject) -> Result<()> {
+        if let Err(protection) = self.setting.spaces.check_deletion("subject", subject.name()) {
+            refuse!(NotPermitted, "{protection}");
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 
 use thalweg_decoder::{Pool, Source};
+use thalweg_model::metadata::Spaces;
 use thalweg_model::security::acl::Rights;
 
 pub(crate) use self::access::Visits;
@@ -37,6 +38,7 @@ use crate::sources;
 pub(crate) struct Setting<'a> {
     pub(crate) decoders: &'a Pool,
     pub(crate) rights: &'a Rights,
+    pub(crate) spaces: &'a Spaces,
     pub(crate) cluster_id: &'a str,
     pub(crate) commit: &'a str,
     pub(crate) now_ms: i64,

@@ -167,6 +167,7 @@ fn clear(call: &mut Call<'_>, scope: &Subject) -> Result<()> {
         refuse!(NotPermitted, "Cannot import since found existing subjects");
     }
     let deleted: Vec<Place> = call.state.places_in(scope, Deleted::Only).collect();
+    deleted.iter().try_for_each(|(subject, _)| call.require_unprotected(subject))?;
     deleted.iter().try_for_each(|place| call.require_unreferenced(place, Deleted::Included, Some(scope)))?;
     call.write_all(deleted.into_iter().rev().map(Record::HardDelete))
 }

@@ -26,6 +26,7 @@ fn decide(state: &State, line: &str, body: &Value, state_bytes_max: usize) -> Ou
     let setting = Setting {
         decoders: &decoders,
         rights: &rights,
+        spaces: &thalweg_model::metadata::Spaces::default(),
         cluster_id: "c",
         commit: "unknown",
         now_ms: NOW_MS,

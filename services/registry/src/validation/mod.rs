@@ -18,7 +18,7 @@ use thalweg_model::config::SchemaRules;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::records::{BatchView, ProduceRejection, RecordRefs};
 use thalweg_service::figures::RegistryFigures;
-use thalweg_service::hooks::{Batch, GlanceTime, RegistryHook};
+use thalweg_service::hooks::{Batch, GlanceTime, InvalidBatch, RegistryHook};
 
 use self::ids::{Check, Objection};
 use self::payloads::Payloads;
@@ -51,7 +51,7 @@ impl RegistryHook for Registry {
     }
 
     /// `bytes_max` limits the decompressed batch. The future can be awaited on any thread.
-    fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), ProduceRejection>> {
+    fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), InvalidBatch>> {
         // Only the request pays for the batch, so the task ends with it.
         let (task, outcome) = Arc::clone(&self.service).validate(batch, bytes_max).remote_handle();
         self.runtime.spawn(task);
@@ -69,7 +69,7 @@ impl RegistryHook for Registry {
 }
 
 impl Service {
-    async fn validate(self: Arc<Self>, batch: Batch, bytes_max: usize) -> Result<(), ProduceRejection> {
+    async fn validate(self: Arc<Self>, batch: Batch, bytes_max: usize) -> Result<(), InvalidBatch> {
         let arrived = Instant::now();
         let check = || {
             let service = Arc::clone(&self);
@@ -86,10 +86,14 @@ impl Service {
             faults = check().await?;
         }
         let Some(first) = faults.first() else { return Ok(()) };
-        self.refused_batches.add(1);
+        self.refused_batches.add(batch.rules.is_enforced.into());
         let message = format!("schema validation failed: {}", first.why);
+        let reason = first.summary.clone().unwrap_or_else(|| first.why.clone());
         let record_errors = faults.into_iter().map(|fault| (fault.record, fault.why)).collect();
-        Err(ProduceRejection { code: ErrorCode::InvalidRecord, message, record_errors })
+        Err(InvalidBatch {
+            rejection: ProduceRejection { code: ErrorCode::InvalidRecord, message, record_errors },
+            reason,
+        })
     }
 
     /// The faults of the records, in their order.
@@ -106,21 +110,22 @@ impl Service {
         for (index, record) in (0..).zip(RecordRefs::new(&view.header, &body)) {
             match check.record(&record?, &mut |side, framed, schema| payloads.add(index, side, framed, schema)) {
                 Ok(()) => {}
-                Err((_, Objection::Undecided(failure))) => return Err(self.undecided(&failure)),
+                Err((_, Objection::Undecided(failure))) => return Err(self.undecided(batch, &failure)),
                 Err((side, objection)) => faults.push(Fault {
                     record: index,
                     why: format!("the {side}: {objection}"),
+                    summary: None,
                     may_heal: matches!(objection, Objection::Unregistered(_)),
                 }),
             }
             if payloads.is_full() {
-                faults.extend(payloads.check().map_err(|failure| self.undecided(&failure))?);
+                faults.extend(payloads.check().map_err(|failure| self.undecided(batch, &failure))?);
             }
             if faults.len() >= REASONS_MAX {
                 break;
             }
         }
-        faults.extend(payloads.check().map_err(|failure| self.undecided(&failure))?);
+        faults.extend(payloads.check().map_err(|failure| self.undecided(batch, &failure))?);
 
         faults.sort_by_key(|fault| fault.record);
         faults.dedup_by_key(|fault| fault.record);
@@ -128,12 +133,12 @@ impl Service {
         Ok(faults)
     }
 
-    fn undecided(&self, failure: &Failure) -> ProduceRejection {
+    fn undecided(&self, batch: &Batch, failure: &Failure) -> ProduceRejection {
         let message = format!("schema validation cannot check the batch: {failure}");
         if failure.is_passing() {
             return ProduceRejection::new(ErrorCode::RequestTimedOut, message);
         }
-        self.refused_batches.add(1);
+        self.refused_batches.add(batch.rules.is_enforced.into());
         ProduceRejection::new(ErrorCode::InvalidRecord, message)
     }
 }
@@ -142,6 +147,8 @@ struct Fault {
     /// Its index in the batch.
     record: i32,
     why: String,
+    /// Present if `why` can quote the record. It names only the field.
+    summary: Option<String>,
     /// A schema that this node has not read yet could make the record valid.
     may_heal: bool,
 }

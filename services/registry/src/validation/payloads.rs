@@ -5,7 +5,7 @@ use thalweg_schema::wire::{Framed, SchemaKey, Side};
 
 use super::Fault;
 use super::ids::Expected;
-use crate::jobs::{CheckPayloads, Payload};
+use crate::jobs::{CheckPayloads, Misfit, Payload};
 use crate::limits::{IMPORTS_BYTES_MAX, JOB_BYTES_MAX, SCHEMA_BYTES_MAX};
 
 const SCHEMAS_MAX: usize = 64;
@@ -69,11 +69,16 @@ impl<'a> Payloads<'a> {
             return Ok(Vec::new());
         }
 
-        let fault = |(index, why): (usize, String)| {
+        let fault = |Misfit { index, why, field }| {
             let Place { record, side, hidden } =
                 places.get(index).ok_or_else(|| Failure::Crash(format!("it names payload {index}")))?;
             let why = hidden.map_or(why, |key| format!("it does not fit schema {key}"));
-            Ok(Fault { record: *record, why: format!("the {side}: {why}"), may_heal: false })
+            let schema = job.0.get(index).map(|payload| payload.key.to_string()).unwrap_or_default();
+            let summary = match field.filter(|_| hidden.is_none()) {
+                Some(field) => format!("the {side}: {field} does not fit schema {schema}"),
+                None => format!("the {side}: it does not fit schema {schema}"),
+            };
+            Ok(Fault { record: *record, why: format!("the {side}: {why}"), summary: Some(summary), may_heal: false })
         };
         decoders.run(&job, &bytes, &schemas)?.into_iter().map(fault).collect()
     }

@@ -79,6 +79,11 @@ impl PartitionLog {
         }
     }
 
+    /// The size of one copy of the log: its batches on the drive, and those that only the remote store has.
+    pub fn stored_bytes(&self) -> u64 {
+        self.size_bytes() + self.remote_only().map(|extent| self.retained_bytes(&extent)).sum::<u64>()
+    }
+
     /// The remote segment or page that holds `offset`, or the first one after it, if the drive lacks that offset.
     pub fn remote_segment_for(&self, offset: KafkaOffset) -> Option<&Extent> {
         let local = self.first_local_offset();

@@ -167,7 +167,7 @@ pub(super) fn active_active(sites: &mut Sites) -> Verdict {
     west.await_offset(sites, 15, "a group cannot move back")
 }
 
-fn write_records(sites: &mut Sites) -> Verdict {
+pub(super) fn write_records(sites: &mut Sites) -> Verdict {
     sites.create_topics()?;
     sites.start_workload(EAST);
     sites.until("no records are written", |sites| sites.records(EAST, TOPIC).end() >= RECORDS_MIN)?;
@@ -188,7 +188,7 @@ fn await_rounds(sites: &mut Sites, from: &Place, to: &Place) -> Verdict {
     Ok(())
 }
 
-fn await_share_in_cut(sites: &mut Sites, offset: i64) -> Verdict {
+pub(super) fn await_share_in_cut(sites: &mut Sites, offset: i64) -> Verdict {
     sites.until("no cut has the share group's position", |sites| {
         let image = sites.runs[WEST].model.image();
         let cut = sites.wire.cut_of(image.links[LINK].id).unwrap_or_default();

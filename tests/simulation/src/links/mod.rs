@@ -18,6 +18,7 @@ mod site;
 mod sites;
 mod source;
 mod store;
+mod teams;
 mod wire;
 
 use std::collections::BTreeSet;

@@ -14,7 +14,7 @@ use super::restores::Backup;
 use super::sites::{Sites, seed_of};
 use super::store::StoreBug;
 use super::wire::Periods;
-use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST, groups, operator};
+use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST, groups, operator, teams};
 use crate::draw::{Draw, Feature, Features};
 use crate::model::Verdict;
 use crate::run::{HOSTS, Run, current_history};
@@ -56,6 +56,8 @@ pub(crate) enum Twist {
     MovedGroups,
     /// Both sites have a link with a prefix.
     ActiveActive,
+    /// Spaces and delayed records meet storms and a failover. Only the tests of `teams` choose this twist.
+    Teams,
 }
 
 impl Plot {
@@ -94,6 +96,7 @@ pub(crate) fn run(draw: &Draw, seen: &mut Seen) -> Verdict {
         None if draw.plot.has_operator(draw.features) => operator::play(&mut sites),
         None if draw.plot.twist == Twist::MovedGroups => groups::move_to_standby(&mut sites),
         None if draw.plot.twist == Twist::ActiveActive => groups::active_active(&mut sites),
+        None if draw.plot.twist == Twist::Teams => teams::play(&mut sites),
         None => sites.play(draw),
     };
 

@@ -14,7 +14,8 @@ use thalweg_link::{
     SourceCluster, Subject, Wanted, answer,
 };
 use thalweg_messages::link::{End, FencedEnds, GroupOffsets, LinkReply, LinkRequest, RemoteRequest};
-use thalweg_model::metadata::ClusterImage;
+use thalweg_messages::space::SpaceList;
+use thalweg_model::metadata::{ClusterImage, SpaceInfo};
 use thalweg_protocol::records::{BatchHeader, without_fillers};
 use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_replica::replication::ReplicaHost as _;
@@ -243,6 +244,10 @@ impl SourceCluster for SimSource {
 
     async fn quotas(&self) -> Result<Entries> {
         self.entries(Subject::Quotas).await
+    }
+
+    async fn spaces(&self) -> Result<SpaceList> {
+        Ok(SpaceList { spaces: self.image().await?.spaces.iter().map(SpaceInfo::status).collect(), has_hidden: false })
     }
 
     async fn ask(&self, request: RemoteRequest) -> Result<LinkReply> {

@@ -53,6 +53,7 @@ impl Command {
             Self::ResetToEarliest { group, topic } => {
                 let goal = reset::Goal {
                     creates_share_group: false,
+                    members: reset::Members::Refuse,
                     group,
                     scopes: scope::parse(&topic).into_iter().collect(),
                     targets: Targets::Same(Target::Earliest),

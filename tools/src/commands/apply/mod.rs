@@ -1,4 +1,4 @@
-//! `thalweg apply` and `thalweg export`: topics, groups, users, rules, quotas and schemas as a file (docs/cli/apply.md).
+//! `thalweg apply` and `thalweg export`: spaces, topics, groups, users, rules, quotas and schemas as a file (docs/cli/apply.md).
 //!
 //! `file/` reads and writes the format. `plan/` compares it with a cluster, and changes nothing until all is checked.
 

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
 use thalweg_admin::access::rules::{self, Rules};
-use thalweg_admin::{nodes, reassign};
+use thalweg_admin::{nodes, reassign, spaces};
 use thalweg_client::To;
 use thalweg_client::metadata::Topic;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::link::{LinkReply, LinkRequest, LinkStatus, SET_ASIDE_SUFFIX, Stage, alternatives};
+use thalweg_messages::space::Space;
 use thalweg_messages::topics::is_mark;
 use thalweg_protocol::ErrorCode;
 
@@ -27,6 +28,8 @@ pub(super) struct Site {
     /// Otherwise the registry's address is a guess.
     pub(super) is_registry_named: bool,
     pub(super) timeout_ms: i32,
+    /// With a space, the site has only its topics, groups and subjects, and needs no right on the cluster.
+    pub(super) scope: Option<Space>,
 }
 
 impl Site {
@@ -37,7 +40,26 @@ impl Site {
             cluster: Cluster::connect(global)?,
             registry: Registry::open(global, address, &Overrides::default())?,
             timeout_ms: global.timeout_ms(),
+            scope: None,
         })
+    }
+
+    pub(super) fn confine_to(&mut self, name: &str) -> Result<&Space> {
+        let Some(space) = self.spaces()?.into_iter().find(|space| space.name == name) else {
+            return Err(Failure::new(format!("there is no space `{name}` that you may see"))
+                .hint("`thalweg space list` shows them"));
+        };
+        Ok(self.scope.insert(space))
+    }
+
+    /// Whether a topic, a group or a subject of this name belongs to the site.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.scope.as_ref().is_none_or(|space| space.contains(name))
+    }
+
+    pub(super) fn spaces(&mut self) -> Result<Vec<Space>> {
+        let list = wait(spaces::list(self.cluster.brokers()))?;
+        Ok(list.spaces.into_iter().map(|status| status.space).collect())
     }
 
     /// The default port may be another cluster's.
@@ -61,6 +83,7 @@ impl Site {
         let moves = unless_denied(wait(reassign::ongoing(self.cluster.brokers())))?;
         let mut topics: BTreeMap<_, _> =
             self.cluster.topics()?.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
+        topics.retain(|name, _| self.has(name));
 
         for moving in moves.into_values() {
             let mut partitions = topics.get_mut(&moving.topic).into_iter().flat_map(|topic| &mut topic.partitions);
@@ -81,7 +104,10 @@ impl Site {
     }
 
     pub(super) fn configured_groups(&mut self) -> Result<Vec<String>> {
-        config::configured_groups(&mut self.cluster)
+        match &self.scope {
+            Some(space) => Ok(wait(spaces::contents(self.cluster.brokers(), &space.name))?.configured_groups),
+            None => config::configured_groups(&mut self.cluster),
+        }
     }
 
     pub(super) fn own_settings_of_groups(&mut self, names: &[&str]) -> Vec<Result<Vec<Entry>>> {
@@ -100,6 +126,15 @@ impl Site {
     }
 
     pub(super) fn linked(&mut self) -> Result<Linked> {
+        let Some(space) = self.scope.clone() else { return self.list_links() };
+        let mut linked = unless_denied(self.list_links())?;
+        let contents = wait(spaces::contents(self.cluster.brokers(), &space.name))?;
+        linked.mirrors.extend(contents.mirrors);
+        linked.group_names.extend(contents.linked_groups);
+        Ok(linked)
+    }
+
+    fn list_links(&mut self) -> Result<Linked> {
         let request = AdminRequest::Link(Box::new(LinkRequest::Status { name: None }));
         let reply = match wait(nodes::call_admin(self.cluster.brokers(), &request)) {
             // A release without links.
@@ -125,6 +160,8 @@ pub(super) struct Linked {
     selections: Vec<(String, Regex)>,
     /// The groups of each link that copies their settings.
     groups: Vec<Regex>,
+    /// Such groups, for a user who may not list the links.
+    group_names: BTreeSet<String>,
     pub(super) has_rules: bool,
     pub(super) has_quotas: bool,
     pub(super) has_schemas: bool,
@@ -157,7 +194,7 @@ impl Linked {
     }
 
     pub(super) fn copies_group(&self, name: &str) -> bool {
-        self.groups.iter().any(|groups| groups.is_match(name))
+        self.group_names.contains(name) || self.groups.iter().any(|groups| groups.is_match(name))
     }
 
     /// Whether a broker, a service or a link has made the topic. Such a topic is neither exported nor pruned.

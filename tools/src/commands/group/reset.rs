@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 use serde::Serialize;
 use thalweg_admin::groups::Listed;
-use thalweg_admin::groups::reset::{self, Change, Goal, Plan, Target, Targets};
+use thalweg_admin::groups::reset::{self, Change, Goal, Members, Plan, Target, Targets};
 use thalweg_admin::scope::{self, Scope};
+use thalweg_client::block_on;
 
 use super::find;
 use super::reset_file::{self, Row};
 use crate::cli::Global;
-use crate::cluster::{Cluster, wait_all, wait_each};
+use crate::cluster::{Cluster, wait_all};
 use crate::failure::Failure;
 use crate::output::{Table, or_dash};
 use crate::{progress, time};
@@ -55,6 +56,9 @@ pub(crate) struct Arguments {
     /// Create a group that does not exist as a share group
     #[arg(long)]
     share: bool,
+    /// Also reset a consumer group that has members. They lose their partitions, and join again at the new offsets
+    #[arg(long, conflicts_with = "share")]
+    running: bool,
     /// Commit the new offsets; the default is a dry run
     #[arg(long)]
     execute: bool,
@@ -105,20 +109,26 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     failure.map_or(Ok(()), Err)
 }
 
-/// Returns the changes of the groups that were reset, and the first failure among the others.
+/// Returns the changes that were made, and the first failure among the others.
 fn commit(cluster: &mut Cluster, plans: Vec<Plan>) -> (Vec<Change>, Option<Failure>) {
-    let outcomes = wait_each(reset::commit(cluster.brokers(), &plans));
+    let outcomes = block_on(reset::commit(cluster.brokers(), &plans));
     let mut changes = Vec::new();
     let mut failure = None;
     for (plan, outcome) in plans.into_iter().zip(outcomes) {
         match outcome {
             Ok(()) => changes.extend(plan.changes),
-            Err(refused) => failure = failure.or(Some(refused)),
+            Err(error) => {
+                if let thalweg_admin::Error::PartlyReset { done, .. } = &error {
+                    changes.extend(done.iter().cloned());
+                }
+                failure = failure.or(Some(Failure::from(error)));
+            }
         }
     }
 
     if !changes.is_empty() {
-        failure = failure.map(|failure| failure.also("the groups in the output are reset, so repeat only the others"));
+        failure =
+            failure.map(|failure| failure.also("the partitions in the output are reset, so repeat only the others"));
     }
     (changes, failure)
 }
@@ -167,7 +177,8 @@ impl Arguments {
         }
         let listed = || Targets::Listed(rows().map(|row| ((row.topic.clone(), row.partition), row.offset)).collect());
         let targets = target.map_or_else(listed, Targets::Same);
-        Ok(Goal { group: group.to_owned(), scopes, targets, creates_share_group: self.share })
+        let members = if self.running { Members::Fence } else { Members::Refuse };
+        Ok(Goal { group: group.to_owned(), scopes, targets, creates_share_group: self.share, members })
     }
 
     /// `None` if a file gives each partition's offset.

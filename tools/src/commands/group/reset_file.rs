@@ -1,6 +1,7 @@
 //! The CSV format of `kafka-consumer-groups --export`: `topic,partition,offset` per line, or
 //! `group,topic,partition,offset` for several groups.
 
+use thalweg_text::files::cells::{quote, without_guard};
 use thalweg_text::files::csv;
 
 /// One line.
@@ -42,26 +43,6 @@ pub(crate) fn render(rows: &[Row]) -> String {
         format!("{group}{},{},{}\n", quote(&row.topic), row.partition, row.offset)
     });
     lines.collect()
-}
-
-/// A spreadsheet would run a cell that begins with one of these. An apostrophe before it makes the cell text.
-const FORMULA_STARTS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
-
-fn is_formula(field: &str) -> bool {
-    field.trim_start_matches('\'').starts_with(FORMULA_STARTS)
-}
-
-fn quote(field: &str) -> String {
-    let field = format!("{}{field}", if is_formula(field) { "'" } else { "" });
-    if field.contains([',', ';', '"', ' ', '\t', '\r', '\n']) {
-        format!("\"{}\"", field.replace('"', "\"\""))
-    } else {
-        field
-    }
-}
-
-fn without_guard(field: String) -> String {
-    field.strip_prefix('\'').filter(|rest| is_formula(rest)).map(str::to_owned).unwrap_or(field)
 }
 
 #[cfg(test)]

@@ -52,8 +52,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         return Err(Failure::refused(what, result.error_code, result.error_message.as_deref()));
     }
     if !arguments.validate_only {
-        let partitions = usize::try_from(after).unwrap_or(usize::MAX);
-        cluster.await_topics(&[arguments.topic.as_str()], |_, topic| is_ready(topic, partitions))?;
+        let first = i32::try_from(before).unwrap_or(i32::MAX);
+        cluster.await_topics(&[arguments.topic.as_str()], |_, topic| is_ready(topic, first..after))?;
     }
     let added = Added {
         topic: arguments.topic.clone(),

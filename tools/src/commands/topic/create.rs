@@ -20,10 +20,10 @@ use crate::output::count;
 pub(crate) struct Arguments {
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// The number of partitions; by default, the broker's num.partitions
+    /// The number of partitions; by default, its space's or the broker's num.partitions
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Replicas per partition; by default, the broker's default.replication.factor
+    /// Replicas per partition; by default, its space's or the broker's default.replication.factor
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// A setting, for example retention.ms=3600000; may be repeated
@@ -69,9 +69,10 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
     }
 
-    let new = created.topics.iter().filter(|topic| topic.created);
-    let names: Vec<&str> = new.map(|topic| topic.name.as_str()).collect();
-    let awaited = cluster.await_topics(&names, |_, topic| is_ready(topic, 1));
+    // A topic that exists may be one whose leaders an earlier run has waited for in vain.
+    let present = created.topics.iter().filter(|_| !arguments.validate_only);
+    let names: Vec<&str> = present.map(|topic| topic.name.as_str()).collect();
+    let awaited = cluster.await_topics(&names, |_, topic| is_ready(topic, ..));
     let given = arguments.config.iter().map(|(key, _)| key.as_str());
     let failed = failed.map(|failure| keys::with_suggestion(failure, &mut cluster, given));
     if !created.topics.is_empty() {

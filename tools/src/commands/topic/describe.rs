@@ -12,6 +12,7 @@ use thalweg_messages::admin::PartitionFork;
 use thalweg_messages::remote::NodeStatus;
 use thalweg_protocol::ErrorCode;
 
+use super::accounts::{self, Batch, Position, UserAccount};
 use super::forks;
 use crate::cli::Global;
 use crate::cluster::{Cluster, offset_or_warn, wait};
@@ -25,6 +26,9 @@ use crate::progress;
 pub(crate) struct Arguments {
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
+    /// Name the user who wrote the batch with this record
+    #[arg(long, value_name = "PARTITION:OFFSET", value_parser = accounts::position_of)]
+    writer_of: Option<Position>,
 }
 
 #[derive(Serialize)]
@@ -44,6 +48,12 @@ struct DescribedTopic {
     forks: Vec<PartitionFork>,
     /// The settings that differ from the brokers' defaults, if the user may see them.
     config: Option<Vec<Entry>>,
+    /// Its writers and readers, as far as the user may see them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    accounts: Vec<UserAccount>,
+    /// Present with `--writer-of`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    batch: Option<Batch>,
 }
 
 #[derive(Serialize)]
@@ -75,7 +85,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let names: Vec<&str> = arguments.topics.iter().map(String::as_str).collect();
     // Only the JSON has each setting's documentation.
     let documentation = if global.json { Documentation::Included } else { Documentation::Omitted };
-    let topics = describe(&mut cluster, &names, documentation)?;
+    let topics = describe(&mut cluster, &names, documentation, arguments.writer_of)?;
     global
         .output()
         .emit(&Described { topics }, |described| described.topics.iter().map(text_of).collect::<Vec<_>>().join("\n"))
@@ -85,6 +95,7 @@ fn describe(
     cluster: &mut Cluster,
     names: &[&str],
     documentation: Documentation,
+    writer_of: Option<Position>,
 ) -> Result<Vec<DescribedTopic>, Failure> {
     let topics = cluster.topics_named(names)?;
     let topics: Vec<&Topic> = topics.iter().collect();
@@ -96,12 +107,15 @@ fn describe(
     let settings = describe_each(cluster, &resources, &[], documentation);
     let mut stores = remote::statuses_of(cluster, &names.iter().copied().map(Some).collect::<Vec<_>>()).into_iter();
     let mut forks = forks::forks_of(cluster, names).into_iter();
+    let mut accounts = accounts::accounts_of(cluster, names);
 
     let mut described = Vec::new();
     for ((topic, extent), settings) in topics.into_iter().zip(extents).zip(settings) {
         let config = own_settings(&topic.name, settings)?;
         // Other brokers lack the request.
         let nodes = stores.next().and_then(Result::ok).map(|status| status.nodes).unwrap_or_default();
+        let accounts = accounts.remove(&topic.name).unwrap_or_default();
+        let batch = writer_of.map(|position| accounts::batch_at(cluster, topic, position, &accounts)).transpose()?;
         described.push(DescribedTopic {
             name: topic.name.clone(),
             id: topic.id_text(),
@@ -110,6 +124,8 @@ fn describe(
             partitions: partitions_of(topic, extent, &sizes, &nodes),
             forks: forks.next().unwrap_or_default(),
             config,
+            accounts: accounts::by_user(accounts),
+            batch,
         });
     }
     Ok(described)
@@ -189,5 +205,6 @@ fn text_of(topic: &DescribedTopic) -> String {
             .chain(remote.map(or_dash).into_iter().filter(|_| has_remote)),
         );
     }
-    text + &table.render() + &forks::text_of(&topic.forks)
+    let batch = topic.batch.as_ref().map(Batch::text).unwrap_or_default();
+    text + &table.render() + &forks::text_of(&topic.forks) + &accounts::text_of(&topic.accounts) + &batch
 }

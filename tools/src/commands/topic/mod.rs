@@ -1,5 +1,6 @@
 //! `thalweg topic …`
 
+mod accounts;
 mod add_partitions;
 mod alter;
 mod create;
@@ -22,7 +23,7 @@ pub(crate) enum Command {
     /// List topics; with --long, their sizes and rates
     #[command(visible_alias = "ls")]
     List(list::Arguments),
-    /// Show topics with their partitions, offsets, sizes and settings
+    /// Show topics with their partitions, offsets, sizes, settings, writers and readers
     Describe(describe::Arguments),
     /// Change a topic's settings
     Alter(alter::Arguments),

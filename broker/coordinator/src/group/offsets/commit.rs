@@ -1,6 +1,7 @@
 //! OffsetCommit, from group members and from standalone consumers and tools.
 
-use thalweg_messages::relay::{EXPECTED_OFFSET_TAG, NO_OFFSET};
+use bytes::Bytes;
+use thalweg_messages::relay::{EXPECTED_OFFSET_TAG, NO_OFFSET, REPLACED_OFFSET_TAG};
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
@@ -125,7 +126,9 @@ impl Group {
         let mut changes = Vec::new();
         let mut response = OffsetCommitResponse::default();
         for topic in &request.topics {
-            response.topics.push(self.commit_topic(topic, expires_at, &mut changes, cx));
+            let mut results = self.commit_topic(topic, expires_at, &mut changes, cx);
+            self.report_replaced(topic, request.generation_id_or_member_epoch >= 0, &mut results);
+            response.topics.push(results);
         }
         for change in &mut changes {
             if let Change::Offset { key, value: Some(value) } = change {
@@ -173,6 +176,24 @@ impl Group {
             );
         }
         response
+    }
+
+    /// Tags the offsets that the audit log may need: those that move back, and all that a client without a member sets.
+    fn report_replaced(
+        &self,
+        topic: &OffsetCommitRequestTopic,
+        is_member: bool,
+        results: &mut OffsetCommitResponseTopic,
+    ) {
+        for (partition, result) in topic.partitions.iter().zip(&mut results.partitions) {
+            let Some(stored) = self.offsets.of(&topic.name, partition.partition_index) else { continue };
+            let is_rewind = partition.committed_offset < stored.offset;
+            if result.error_code == 0 && (is_rewind || !is_member) && !self.has_changed(&topic.name, partition) {
+                result
+                    .unknown_tagged_fields
+                    .insert(REPLACED_OFFSET_TAG, replaced(stored.offset, partition.committed_offset));
+            }
+        }
     }
 
     /// Whether an offset can be stored for a topic, with this metadata.
@@ -238,6 +259,11 @@ impl Group {
             }
         }
     }
+}
+
+/// The value of [`REPLACED_OFFSET_TAG`].
+pub(super) fn replaced(stored: i64, committed: i64) -> Bytes {
+    [stored.to_be_bytes(), committed.to_be_bytes()].concat().into()
 }
 
 fn expected_offset(partition: &OffsetCommitRequestPartition) -> Option<i64> {

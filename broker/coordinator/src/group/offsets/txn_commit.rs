@@ -1,5 +1,6 @@
 //! TxnOffsetCommit and transaction markers.
 
+use thalweg_messages::relay::REPLACED_OFFSET_TAG;
 use thalweg_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
@@ -11,6 +12,7 @@ use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{LeaderEpoch, ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 use uuid::Uuid;
 
+use super::commit::replaced;
 use super::pending::LogOrder;
 use crate::group::append::{Change, Completion, Transaction};
 use crate::group::caller::{Caller, own};
@@ -130,7 +132,8 @@ impl Group {
         };
         let mut changes = Vec::new();
         let topics = request.topics.iter().map(|topic| self.commit_topic_in_transaction(topic, &mut changes, cx));
-        let topics: Vec<_> = topics.collect();
+        let mut topics: Vec<_> = topics.collect();
+        request.topics.iter().zip(&mut topics).for_each(|(topic, results)| self.report_rewinds(topic, results));
         let response = TxnOffsetCommitResponse::default().with_topics(topics);
         if changes.is_empty() {
             cx.reply(caller.token, response);
@@ -141,6 +144,20 @@ impl Group {
         }
         let changes = changes.into_iter().map(|(key, value)| Change::HeldOffset { transaction, key, value }).collect();
         self.write_in_transaction(changes, transaction, Completion::Reply(caller.token.with(response)), cx);
+    }
+
+    /// Tags the offsets that move back, for the audit log.
+    fn report_rewinds(&self, topic: &TxnOffsetCommitRequestTopic, results: &mut TxnOffsetCommitResponseTopic) {
+        for (partition, result) in topic.partitions.iter().zip(&mut results.partitions) {
+            if let Some(stored) = self.offsets.of(&topic.name, partition.partition_index)
+                && partition.committed_offset < stored.offset
+                && result.error_code == 0
+            {
+                result
+                    .unknown_tagged_fields
+                    .insert(REPLACED_OFFSET_TAG, replaced(stored.offset, partition.committed_offset));
+            }
+        }
     }
 
     /// Like [`Self::write`], within a transaction.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use thalweg_messages::dead_letters as header;
 use thalweg_model::limits::DEAD_LETTERS_DECOMPRESSED_MAX_BYTES;
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchBuilder, RecordError, RecordRef, RecordRefs, batches};
@@ -29,6 +30,8 @@ pub struct Copies<'a> {
     pub chunks: &'a [Bytes],
     /// The exclusive end offset of the read.
     pub until: i64,
+    /// A copy keeps the record's own headers.
+    pub with_headers: bool,
 }
 
 /// Undeliverable records whose dead letters are not written yet, in offset order.
@@ -52,6 +55,7 @@ struct Growing<'a> {
     source: &'a Source,
     builder: BatchBuilder,
     size_max_bytes: usize,
+    with_headers: bool,
     now: TimestampMs,
     is_full: bool,
     written: Vec<(i64, i64)>,
@@ -96,6 +100,7 @@ impl Letters {
             source: &self.source,
             builder: BatchBuilder::new(),
             size_max_bytes,
+            with_headers: copies.is_some_and(|copies| copies.with_headers),
             now,
             is_full: false,
             written: Vec::new(),
@@ -159,34 +164,47 @@ impl Letters {
 impl Growing<'_> {
     /// Returns whether the dead letter fit.
     fn push(&mut self, piece: &GivenUp, copy: Option<RecordRef<'_>>) -> Result<bool, RecordError> {
-        let (key, value) = copy.map_or((None, None), |copy| (copy.key, copy.value));
-        let (offset, partition) = (piece.first.to_string(), self.source.partition.to_string());
+        let offset = piece.first.to_string();
+        let partition = self.source.partition.to_string();
         let deliveries = piece.delivery_count.to_string();
-        let headers = [
-            ("__dlq.errors.topic", self.source.topic.as_str()),
-            ("__dlq.errors.partition", &partition),
-            ("__dlq.errors.offset", &offset),
-            ("__dlq.errors.group", &self.source.group),
-            ("__dlq.errors.delivery.count", &deliveries),
-            ("__dlq.errors.message", message(piece.reason)),
+        let description = [
+            (header::TOPIC, self.source.topic.as_str()),
+            (header::PARTITION, &partition),
+            (header::OFFSET, &offset),
+            (header::GROUP, &self.source.group),
+            (header::DELIVERY_COUNT, &deliveries),
+            (header::MESSAGE, message(piece.reason)),
         ];
-        let described: usize = headers.iter().map(|(name, text)| name.len() + text.len() + HEADER_OVERHEAD_BYTES).sum();
-        let copied = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
-        let size = self.builder.size_bytes() + RECORD_OVERHEAD_BYTES + described + copied;
-        let fits = size <= self.size_max_bytes;
-        if !fits && !self.builder.is_empty() {
+        let description = description.map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
+
+        let key = copy.and_then(|copy| copy.key);
+        let value = copy.and_then(|copy| copy.value);
+        // A producer must not choose where a retry sends its record.
+        let own = copy.iter().filter(|_| self.with_headers).flat_map(RecordRef::headers);
+        let own = own.filter(|(name, _)| !header::is_description(name));
+
+        let headers_bytes: usize = own.clone().chain(description).map(header_size_bytes).sum();
+        let copied_bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
+        let fits =
+            self.builder.size_bytes() + RECORD_OVERHEAD_BYTES + headers_bytes + copied_bytes <= self.size_max_bytes;
+        if fits {
+            self.builder.push(self.now, key, value, &own.chain(description).collect::<Vec<_>>())?;
+        } else if self.builder.is_empty() {
+            self.builder.push(self.now, None, None, &description)?;
+        } else {
             self.is_full = true;
             return Ok(false);
         }
-        let (key, value) = if fits { (key, value) } else { (None, None) };
-        let headers = headers.map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
-        self.builder.push(self.now, key, value, &headers)?;
         match self.written.last_mut() {
             Some((_, last)) if *last + 1 == piece.first => *last = piece.first,
             _ => self.written.push((piece.first, piece.first)),
         }
         Ok(true)
     }
+}
+
+fn header_size_bytes((name, value): (&[u8], Option<&[u8]>)) -> usize {
+    HEADER_OVERHEAD_BYTES + name.len() + value.map_or(0, <[u8]>::len)
 }
 
 /// The texts match Kafka's.
@@ -284,13 +302,14 @@ mod tests {
     fn copies_are_of_the_records_that_are_left() {
         // 3 and 4 are compacted away, 8 and 9 were not read yet.
         let chunks = [read(0, 3, 0, Compression::Zstd), read(5, 3, 0, Compression::None)];
-        let copies = Copies { chunks: &chunks, until: 8 };
+        let copies = Copies { chunks: &chunks, until: 8, with_headers: false };
         let Round { batch, written, rest } = letters(&[(1, 3), (6, 9)]).round(Some(copies), ROOM, NOW).unwrap();
         let copied = |offset: i64| (offset, Some(offset.to_string()));
         assert_eq!(said(&batch), [copied(1), copied(2), (3, None), copied(6), copied(7)]);
         assert_eq!((written, rest.rest()), (vec![(1, 3), (6, 7)], vec![(8, 9)]));
         // Nothing could be read: it goes on all the same.
-        let Round { batch, rest, .. } = rest.round(Some(Copies { chunks: &[], until: 0 }), ROOM, NOW).unwrap();
+        let Round { batch, rest, .. } =
+            rest.round(Some(Copies { chunks: &[], until: 0, with_headers: false }), ROOM, NOW).unwrap();
         assert_eq!((said(&batch), rest.next()), (vec![(8, None)], Some(9)));
     }
 
@@ -298,7 +317,9 @@ mod tests {
     fn a_batch_that_is_too_large_once_decompressed_is_described() {
         let copied = |size| {
             let chunks = [read(0, 2, size, Compression::Zstd)];
-            let round = letters(&[(0, 1)]).round(Some(Copies { chunks: &chunks, until: 2 }), 1 << 20, NOW).unwrap();
+            let round = letters(&[(0, 1)])
+                .round(Some(Copies { chunks: &chunks, until: 2, with_headers: false }), 1 << 20, NOW)
+                .unwrap();
             said(&round.batch).iter().filter(|(_, value)| value.is_some()).count()
         };
         assert_eq!((copied(1_000), copied(DEAD_LETTERS_DECOMPRESSED_MAX_BYTES / 2)), (2, 0));
@@ -311,11 +332,31 @@ mod tests {
         let mut rest = letters(&[(0, 2)]);
         let mut seen = Vec::new();
         while rest.next().is_some() {
-            let copies = Copies { chunks: &chunks, until: 3 };
+            let copies = Copies { chunks: &chunks, until: 3, with_headers: false };
             let Round { batch, rest: after, .. } = rest.round(Some(copies), 800, NOW).unwrap();
             seen.extend(said(&batch));
             rest = after;
         }
         assert_eq!(seen, [(0, Some("0".to_owned())), (1, None), (2, Some("2".to_owned()))]);
+    }
+
+    #[test]
+    fn a_copy_keeps_its_own_headers_if_asked_but_none_that_describes_a_letter() {
+        let mut builder = BatchBuilder::new();
+        let own: [(&[u8], Option<&[u8]>); 2] = [(b"trace", Some(b"7")), (b"__dlq.errors.topic", Some(b"payments"))];
+        builder.push(TimestampMs(1), None, Some(b"job"), &own).unwrap();
+        let chunks = [builder.build().unwrap().freeze()];
+
+        for (with_headers, first, count) in [(true, "trace", 7), (false, header::TOPIC, 6)] {
+            let copies = Copies { chunks: &chunks, until: 1, with_headers };
+            let round = letters(&[(0, 0)]).round(Some(copies), ROOM, NOW).unwrap();
+            let batch = BatchView::first(&round.batch).unwrap();
+            let body = batch.decompressed(ROOM).unwrap();
+            let letter = RecordRefs::new(&batch.header, &body).next().unwrap().unwrap();
+
+            let headers: Vec<_> = letter.headers().collect();
+            assert_eq!((headers.first().unwrap().0, headers.len()), (first.as_bytes(), count));
+            assert!(headers.contains(&(header::TOPIC.as_bytes(), Some(b"orders"))));
+        }
     }
 }

@@ -61,24 +61,24 @@ type Steps = BTreeMap<i64, Step>;
 
 impl SharePartition {
     /// Applies the acknowledgements atomically: an error changes nothing. The response must wait until the returned
-    /// change is durable. `renewal` is the current time if the request declares that it renews locks.
+    /// change is durable. `may_renew` is set if the request declares that it renews locks.
     pub fn acknowledge(
         &mut self,
         member: &str,
         batches: &[Acknowledgement],
-        renewal: Option<MonotonicMs>,
+        may_renew: bool,
+        now: MonotonicMs,
     ) -> Result<Option<StateChange>, ErrorCode> {
-        if !Acknowledgement::are_valid(batches, renewal.is_some()) {
+        if !Acknowledgement::are_valid(batches, may_renew) {
             return Err(ErrorCode::InvalidRequest);
         }
         let renews = batches.iter().any(|batch| batch.types.contains(&RENEW));
         if renews && !self.limits.may_renew {
             return Err(ErrorCode::InvalidRecordState);
         }
-        let until = self.held_until(renewal.unwrap_or_default());
         let mut steps = Steps::new();
         for batch in batches {
-            self.plan(member, until, batch, &mut steps)?;
+            self.plan(member, now, batch, &mut steps)?;
         }
         let mut kept = Vec::with_capacity(steps.len());
         for (first, Step { last, state, count }) in steps {
@@ -98,7 +98,7 @@ impl SharePartition {
     fn plan(
         &self,
         member: &str,
-        until: MonotonicMs,
+        now: MonotonicMs,
         batch: &Acknowledgement,
         steps: &mut Steps,
     ) -> Result<(), ErrorCode> {
@@ -117,7 +117,7 @@ impl SharePartition {
                 // The request repeats an offset.
                 return Err(ErrorCode::InvalidRecordState);
             }
-            next = self.plan_run(until, batch, &run, next, steps)? + 1;
+            next = self.plan_run(now, batch, &run, next, steps)? + 1;
         }
         Ok(())
     }
@@ -125,7 +125,7 @@ impl SharePartition {
     /// Plans the longest part of a run that starts at `first` and has one type. Returns its last offset.
     fn plan_run(
         &self,
-        until: MonotonicMs,
+        now: MonotonicMs,
         batch: &Acknowledgement,
         run: &Run,
         first: i64,
@@ -140,8 +140,8 @@ impl SharePartition {
         let count = run.delivery.count;
         let state = match kind {
             ACCEPT => RecordState::Acknowledged,
-            RELEASE => self.released(count),
-            RENEW => run.delivery.state.renewed(until),
+            RELEASE => self.released(first, count, now),
+            RENEW => run.delivery.state.renewed(self.held_until(now)),
             REJECT => self.given_up(Reason::Rejected),
             _ => RecordState::Archived,
         };

@@ -52,10 +52,6 @@ impl SharePartition {
         self.next_offset().is_some_and(|next| next < end)
     }
 
-    fn in_flight(&self) -> i64 {
-        self.runs.end() - self.start
-    }
-
     /// Acquires the available records of `read` for `member`.
     ///
     /// Takes whole batches until `wanted.records_max` is reached, or stops at that count with `wanted.exactly`. Offsets
@@ -86,10 +82,6 @@ impl SharePartition {
     pub fn skip_gap(&mut self, read: &Read<'_>) {
         self.pass_over(read.from, read.batches.first().map_or(read.until, |(first, _)| *first));
         self.move_start();
-    }
-
-    fn is_full(&self) -> bool {
-        self.in_flight() >= self.limits.records_in_flight_max
     }
 
     /// Archives `first..until`, a gap left by compaction, retention or a transaction marker. A gap beyond the end offset

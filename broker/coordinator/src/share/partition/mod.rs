@@ -8,6 +8,7 @@
 
 mod acknowledge;
 mod acquire;
+mod delays;
 mod given_up;
 mod retries;
 mod runs;
@@ -16,6 +17,7 @@ mod tests;
 
 pub use acknowledge::Acknowledgement;
 pub use acquire::{Acquired, Read, Wanted};
+pub use delays::Backoff;
 pub use given_up::{GivenUp, Reason};
 use retries::Portions;
 use runs::Runs;
@@ -26,7 +28,7 @@ use thalweg_protocol::StrBytes;
 use crate::MonotonicMs;
 
 /// A group's limits: its own `share.*` settings, or else the broker's `group.share.*`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug)]
 pub struct ShareLimits {
     /// `share.record.lock.duration.ms`
     pub lock_duration_ms: i32,
@@ -38,6 +40,8 @@ pub struct ShareLimits {
     pub may_renew: bool,
     /// Undeliverable records go to the group's dead-letter queue before they are archived (KIP-1191).
     pub dead_letters: bool,
+    /// Present if released records wait before their next delivery.
+    pub backoff: Option<Backoff>,
 }
 
 impl Default for ShareLimits {
@@ -48,6 +52,7 @@ impl Default for ShareLimits {
             records_in_flight_max: 2_000,
             may_renew: true,
             dead_letters: false,
+            backoff: None,
         }
     }
 }
@@ -113,9 +118,9 @@ pub struct SharePartition {
 }
 
 impl SharePartition {
-    /// Restores the stored state. Records that were acquired are available again.
+    /// Restores the stored state. Records that were acquired are available again, and delays start anew.
     #[must_use]
-    pub fn new(kept: &KeptState, limits: ShareLimits) -> Self {
+    pub fn new(kept: &KeptState, limits: ShareLimits, now: MonotonicMs) -> Self {
         let (start, runs) = (kept.start_offset, Runs::new(kept.start_offset));
         let mut partition = Self { limits, start, runs, portions: Portions::default() };
         for batch in &kept.batches {
@@ -130,7 +135,10 @@ impl SharePartition {
                 partition.portions.begin_at(end);
             }
             partition.portions.begin_at(first);
-            let state = RecordState::from_kept(batch, limits.delivery_count_max);
+            let state = match RecordState::from_kept(batch, limits.delivery_count_max) {
+                RecordState::Available => partition.awaiting_redelivery(first, batch.delivery_count, now),
+                state => state,
+            };
             partition.runs.push(first, batch.last, state, batch.delivery_count);
         }
         partition.move_start();
@@ -163,24 +171,25 @@ impl SharePartition {
         self.runs.iter().count()
     }
 
-    /// The earliest expiry of an acquisition lock.
+    /// The earliest end of an acquisition lock or of a delay.
     #[must_use]
     pub fn next_deadline(&self) -> Option<MonotonicMs> {
         self.runs.iter().filter_map(|run| run.delivery.state.deadline()).min()
     }
 
-    /// Releases expired locks. Their records become available unless they have reached the delivery limit.
+    /// Ends the delays that have passed, and releases expired locks. Records can become available without a change.
     pub fn expire(&mut self, now: MonotonicMs) -> Option<StateChange> {
-        self.release_where(|state| state.deadline().is_some_and(|deadline| deadline <= now))
+        self.end_delays(now);
+        self.release_where(now, |state| state.deadline().is_some_and(|deadline| deadline <= now))
     }
 
     /// Releases a member's records when its session ends. The delivery counts, as in Kafka 4.3, because one of the
     /// records may have crashed the member.
-    pub fn release_member(&mut self, member: &str) -> Option<StateChange> {
-        self.release_where(|state| state.holder().is_some_and(|holder| &**holder == member))
+    pub fn release_member(&mut self, member: &str, now: MonotonicMs) -> Option<StateChange> {
+        self.release_where(now, |state| state.holder().is_some_and(|holder| &**holder == member))
     }
 
-    fn release_where(&mut self, ends: impl Fn(&RecordState) -> bool) -> Option<StateChange> {
+    fn release_where(&mut self, now: MonotonicMs, ends: impl Fn(&RecordState) -> bool) -> Option<StateChange> {
         let held: Vec<(i64, i64, i16)> = self
             .runs
             .iter()
@@ -192,7 +201,7 @@ impl SharePartition {
         }
         let mut batches = Vec::with_capacity(held.len());
         for (first, last, count) in held {
-            let state = self.released(count);
+            let state = self.released(first, count, now);
             batches.push(StateBatch { first, last, state: state.number(), delivery_count: count });
             self.runs.set(first, last, state, count);
         }
@@ -200,10 +209,10 @@ impl SharePartition {
         Some(self.change(batches))
     }
 
-    /// The next state of a released record.
-    fn released(&self, delivery_count: i16) -> RecordState {
+    /// The next state of the released records from `first` on.
+    fn released(&self, first: i64, delivery_count: i16, now: MonotonicMs) -> RecordState {
         if delivery_count < self.limits.delivery_count_max {
-            return RecordState::Available;
+            return self.awaiting_redelivery(first, delivery_count, now);
         }
         self.given_up(Reason::DeliveredTooOften)
     }
@@ -240,6 +249,7 @@ impl SharePartition {
     fn move_start(&mut self) {
         self.start = self.runs.pop_done();
         self.portions.forget_before(self.start);
+        self.portions.forget_complete(&self.runs, self.limits.records_in_flight_max);
         debug_assert!(self.runs.is_contiguous_from(self.start));
     }
 }

@@ -7,10 +7,12 @@ use std::collections::BTreeSet;
 
 use super::SharePartition;
 use super::acquire::Given;
-use super::runs::{RecordState, Run};
+use super::runs::{RecordState, Run, Runs};
 
 /// The first redelivery is never split, however low the delivery limit is.
 const OFTEN_MIN: i16 = 2;
+/// [`Portions::forget_complete`] leaves at most three portions for each incomplete record.
+const PORTIONS_PER_RECORD_MAX: i64 = 4;
 
 /// The first offsets of portions. A portion is a range that was acquired as a unit on its first delivery.
 #[derive(Debug, Default)]
@@ -26,6 +28,28 @@ impl Portions {
         if let Some(first) = self.0.range(..=offset).next_back().copied() {
             self.0 = self.0.split_off(&first);
         }
+    }
+
+    /// Forgets the portions without an incomplete record, once they are many. They gather after a delayed record.
+    pub(super) fn forget_complete(&mut self, runs: &Runs, records_in_flight_max: i64) {
+        if i64::try_from(self.0.len()).is_ok_and(|count| count <= PORTIONS_PER_RECORD_MAX * records_in_flight_max) {
+            return;
+        }
+
+        let mut kept = BTreeSet::new();
+        for run in runs.iter().filter(|run| !run.delivery.state.is_done()) {
+            let (first, _) = self.around(run.first);
+            let (_, next) = self.around(run.last);
+            kept.extend(self.0.range(first..=run.last).copied().chain(next));
+        }
+        // The last portion may still grow.
+        kept.extend(self.0.last());
+        self.0 = kept;
+    }
+
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
     }
 
     /// The first offsets of the portion that contains `offset` and of the next portion, if any.

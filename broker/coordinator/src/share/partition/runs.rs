@@ -10,13 +10,15 @@ const ACKNOWLEDGED: i8 = 2;
 pub(super) const ARCHIVING: i8 = 3;
 const ARCHIVED: i8 = 4;
 
-/// Kafka's `RecordState`.
+/// Kafka's `RecordState`, and the wait for a redelivery.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RecordState {
     /// A member can acquire the record.
     Available,
     /// A member holds the record's lock until a deadline.
     Acquired { holder: Holder, until: MonotonicMs },
+    /// The record was released, and becomes available at a deadline.
+    Delayed { until: MonotonicMs },
     /// Complete: processed.
     Acknowledged,
     /// Undeliverable. Complete after its dead letter is written.
@@ -26,10 +28,10 @@ pub enum RecordState {
 }
 
 impl RecordState {
-    /// Kafka's number for the stored state. Acquired records are stored as available.
+    /// Kafka's number for the stored state. Acquired and delayed records are stored as available.
     pub(super) const fn number(&self) -> i8 {
         match self {
-            Self::Available | Self::Acquired { .. } => 0,
+            Self::Available | Self::Acquired { .. } | Self::Delayed { .. } => 0,
             Self::Acknowledged => ACKNOWLEDGED,
             Self::Archiving(_) => ARCHIVING,
             Self::Archived => ARCHIVED,
@@ -49,7 +51,7 @@ impl RecordState {
 
     pub(super) const fn deadline(&self) -> Option<MonotonicMs> {
         match self {
-            Self::Acquired { until, .. } => Some(*until),
+            Self::Acquired { until, .. } | Self::Delayed { until } => Some(*until),
             _ => None,
         }
     }
@@ -69,7 +71,7 @@ impl RecordState {
         }
     }
 
-    const fn is_done(&self) -> bool {
+    pub(super) const fn is_done(&self) -> bool {
         matches!(self, Self::Acknowledged | Self::Archived)
     }
 }
@@ -117,6 +119,10 @@ impl Runs {
 
     pub(super) const fn end(&self) -> i64 {
         self.end
+    }
+
+    pub(super) fn len(&self) -> i64 {
+        i64::try_from(self.runs.len()).unwrap_or(i64::MAX)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = Run> + '_ {

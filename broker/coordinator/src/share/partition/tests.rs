@@ -25,7 +25,7 @@ fn limits(delivery_count_max: i16) -> ShareLimits {
 
 fn with_deliveries(delivery_count_max: i16, start_offset: i64) -> SharePartition {
     let limits = limits(delivery_count_max);
-    SharePartition::new(&KeptState { start_offset, ..KeptState::default() }, limits)
+    SharePartition::new(&KeptState { start_offset, ..KeptState::default() }, limits, NOW)
 }
 
 fn member(name: &'static str) -> StrBytes {
@@ -50,7 +50,7 @@ fn about(records_max: i64) -> Wanted {
 
 /// What is to be written down of an acknowledgement that renews nothing.
 fn acked(share: &mut SharePartition, name: &str, batches: &[Acknowledgement]) -> Result<StateChange, ErrorCode> {
-    share.acknowledge(name, batches, None).map(Option::unwrap)
+    share.acknowledge(name, batches, false, NOW).map(Option::unwrap)
 }
 
 fn ack(first: i64, last: i64, types: &[i8]) -> Acknowledgement {
@@ -98,7 +98,7 @@ fn holds_end_with_time_and_with_their_member() {
     let change = share.expire(MonotonicMs(1_100)).unwrap();
     assert_eq!(change.batches, [StateBatch { first: 0, last: 4, state: 0, delivery_count: 1 }]);
     assert_eq!(acked(&mut share, "a", &[ack(0, 0, &[1])]), Err(ErrorCode::InvalidRecordState));
-    assert!(share.release_member("b").is_some());
+    assert!(share.release_member("b", NOW).is_some());
     assert_eq!(share.next_deadline(), None);
 }
 
@@ -156,7 +156,7 @@ fn goes_on_from_what_was_kept() {
     take(&mut share, "a", &[(0, 9)], 100, NOW);
     let change = acked(&mut share, "a", &[ack(4, 5, &[1]), ack(7, 7, &[2])]).unwrap();
     let kept = KeptState { start_offset: change.start_offset, batches: change.batches, ..KeptState::default() };
-    let again = SharePartition::new(&kept, share.limits);
+    let again = SharePartition::new(&kept, share.limits, NOW);
     assert_eq!((again.start_offset(), again.next_offset(), again.end_offset()), (0, Some(0), 8));
 }
 
@@ -261,7 +261,7 @@ fn random_walks_agree_with_a_model() {
                     keep(&mut kept, change);
                 }
                 _ => {
-                    if let Some(change) = share.release_member(name) {
+                    if let Some(change) = share.release_member(name, NOW) {
                         keep(&mut kept, change);
                     }
                     for it in model.values_mut().filter(|it| it.1 == Some(name)) {
@@ -280,7 +280,7 @@ fn random_walks_agree_with_a_model() {
             assert_eq!(share.start_offset(), start, "seed {seed}");
         }
         // A new leader knows what was done with.
-        let again = SharePartition::new(&kept, share.limits);
+        let again = SharePartition::new(&kept, share.limits, NOW);
         assert_eq!(again.start_offset(), share.start_offset(), "seed {seed}");
     }
 }
@@ -318,16 +318,20 @@ fn holds_are_renewed_from_now_on() {
     let mut share = fresh(0);
     take(&mut share, "a", &[(0, 9)], 10, NOW);
     let later = MonotonicMs(1_060);
-    assert_eq!(share.acknowledge("a", &[ack(0, 4, &[4])], None), Err(ErrorCode::InvalidRequest), "it has to be said");
-    assert_eq!(share.acknowledge("b", &[ack(0, 4, &[4])], Some(later)), Err(ErrorCode::InvalidRecordState));
-    assert_eq!(share.acknowledge("a", &[ack(0, 4, &[4])], Some(later)), Ok(None), "there is nothing to write down");
-    let change = share.acknowledge("a", &[ack(5, 6, &[4, 1])], Some(later)).unwrap().unwrap();
+    assert_eq!(
+        share.acknowledge("a", &[ack(0, 4, &[4])], false, later),
+        Err(ErrorCode::InvalidRequest),
+        "it has to be said"
+    );
+    assert_eq!(share.acknowledge("b", &[ack(0, 4, &[4])], true, later), Err(ErrorCode::InvalidRecordState));
+    assert_eq!(share.acknowledge("a", &[ack(0, 4, &[4])], true, later), Ok(None), "there is nothing to write down");
+    let change = share.acknowledge("a", &[ack(5, 6, &[4, 1])], true, later).unwrap().unwrap();
     assert_eq!(change.batches, [StateBatch { first: 6, last: 6, state: 2, delivery_count: 1 }]);
     let expired = share.expire(MonotonicMs(1_100)).unwrap();
     assert_eq!(expired.batches, [StateBatch { first: 7, last: 9, state: 0, delivery_count: 1 }]);
     assert_eq!(share.next_deadline(), Some(MonotonicMs(1_160)));
     share.limits.may_renew = false;
-    assert_eq!(share.acknowledge("a", &[ack(0, 0, &[4])], Some(later)), Err(ErrorCode::InvalidRecordState));
+    assert_eq!(share.acknowledge("a", &[ack(0, 0, &[4])], true, later), Err(ErrorCode::InvalidRecordState));
 }
 
 #[test]
@@ -340,7 +344,7 @@ fn what_is_given_up_waits_for_its_letter() {
     assert_eq!((change.start_offset, change.delivery_complete_count), (0, 2), "the group is not done with them");
     let mut kept = KeptState::default().merged(&change);
     take(&mut share, "a", &[(4, 4)], 1, NOW);
-    let change = share.release_member("a").unwrap();
+    let change = share.release_member("a", NOW).unwrap();
     kept = kept.merged(&change);
     let given_up = |first, last, delivery_count, reason| GivenUp { first, last, delivery_count, reason };
     let all = [
@@ -352,7 +356,7 @@ fn what_is_given_up_waits_for_its_letter() {
     assert_eq!(share.given_up_within(1, 4), [given_up(1, 1, 1, Reason::Rejected), all[1]]);
     assert_eq!(share.next_offset(), Some(6), "nobody is given them again");
     // Another leader finds the same.
-    let mut again = SharePartition::new(&kept, share.limits);
+    let mut again = SharePartition::new(&kept, share.limits, NOW);
     assert_eq!(again.given_up_within(i64::MIN, i64::MAX), all);
     let change = again.archive(&[(0, 1), (5, 5)]).unwrap();
     assert_eq!((change.start_offset, change.given_up().count()), (4, 0));
@@ -372,11 +376,58 @@ fn a_record_that_retention_has_deleted_still_gets_its_letter() {
     assert_eq!((share.start_offset(), share.next_offset()), (1, Some(8)));
     assert_eq!(share.log_starts_at(8), None);
 
-    let mut at_next_leader = SharePartition::new(&kept, share.limits);
+    let mut at_next_leader = SharePartition::new(&kept, share.limits, NOW);
     assert_eq!(at_next_leader.log_starts_at(8), None);
     assert_eq!(at_next_leader.archive(&[(1, 1)]).unwrap().start_offset, 8);
 }
 
 fn keep(kept: &mut KeptState, change: StateChange) {
     *kept = kept.merged(&change);
+}
+
+fn with_delays() -> SharePartition {
+    let mut share = with_deliveries(4, 0);
+    share.limits.backoff = Some(Backoff { first_ms: 1_000, factor: 2.0, max_ms: 60_000, jitter: 0.0 });
+    share
+}
+
+#[test]
+fn a_released_record_waits_longer_each_time_and_also_at_the_next_leader() {
+    let mut share = with_delays();
+    take(&mut share, "a", &[(0, 0)], 10, NOW);
+    let mut kept = KeptState::default().merged(&acked(&mut share, "a", &[ack(0, 0, &[2])]).unwrap());
+    assert_eq!(share.expire(MonotonicMs(1_999)), None);
+    assert_eq!(take(&mut share, "a", &[(0, 0)], 10, MonotonicMs(1_999)), []);
+
+    assert_eq!(share.expire(MonotonicMs(2_000)), None, "there is nothing to store");
+    assert_eq!(take(&mut share, "a", &[(0, 0)], 10, MonotonicMs(2_000)).len(), 1);
+    keep(&mut kept, share.expire(MonotonicMs(2_100)).unwrap());
+    assert_eq!(share.next_deadline(), Some(MonotonicMs(4_100)), "an expired lock is a failed attempt");
+
+    let at_next_leader = SharePartition::new(&kept, share.limits, MonotonicMs(50));
+    assert_eq!((at_next_leader.next_offset(), at_next_leader.next_deadline()), (Some(1), Some(MonotonicMs(2_050))));
+}
+
+#[test]
+fn a_delayed_record_holds_up_no_later_ones_and_takes_no_growing_memory() {
+    let mut share = with_delays();
+    for offset in 0..1_000 {
+        assert_eq!(take(&mut share, "a", &[(offset, offset)], 10, NOW).len(), 1, "offset {offset}");
+        acked(&mut share, "a", &[ack(offset, offset, &[if offset == 0 { 2 } else { 1 }])]).unwrap();
+    }
+    assert_eq!((share.start_offset(), share.runs_count()), (0, 2));
+    assert!(share.portions.len() <= 81, "{}", share.portions.len());
+}
+
+#[test]
+fn delayed_records_and_their_runs_have_a_limit() {
+    // One record in `step` fails.
+    for (step, expected) in [(1, 20), (2, 20), (5, 47)] {
+        let mut share = with_delays();
+        while let Some(offset) = share.next_offset().filter(|offset| *offset < 1_000) {
+            take(&mut share, "a", &[(offset, offset)], 10, NOW);
+            acked(&mut share, "a", &[ack(offset, offset, &[if offset % step == 0 { 2 } else { 1 }])]).unwrap();
+        }
+        assert_eq!(share.end_offset(), expected, "one in {step}");
+    }
 }

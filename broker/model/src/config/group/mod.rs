@@ -6,6 +6,7 @@ pub mod share;
 pub mod share_reset;
 pub mod streams;
 
+use std::str::FromStr;
 use std::sync::Arc;
 
 use self::share_reset::ShareReset;
@@ -38,6 +39,16 @@ fn bounds(name: &str, layers: &BrokerLayers) -> Bounds {
     let synonyms = tables::group_synonyms(name);
     let bound = |key: Option<&str>| layers.text(key?)?.trim().parse::<i64>().ok();
     (bound(synonyms.min), bound(synonyms.max))
+}
+
+/// A group's own value of a setting that the broker does not bound.
+pub fn setting<T: FromStr>(own: &Overrides, name: &str) -> Option<T> {
+    own.get(name)?.trim().parse().ok()
+}
+
+/// Like [`setting`], with the default of the setting's row.
+pub fn setting_or_default<T: FromStr>(own: &Overrides, name: &str) -> Option<T> {
+    setting(own, name).or_else(|| tables::group_key(name)?.default.text()?.parse().ok())
 }
 
 /// IncrementalAlterConfigs of a group whose own settings are `current`.

@@ -20,6 +20,8 @@ pub struct SchemaRule {
 pub struct SchemaRules {
     pub key: Option<SchemaRule>,
     pub value: Option<SchemaRule>,
+    /// An invalid batch is refused. Otherwise it is only reported.
+    pub is_enforced: bool,
 }
 
 impl SchemaRules {
@@ -57,6 +59,7 @@ impl SchemaRules {
                 ],
                 ["confluent.value.subject.name.strategy", "redpanda.value.subject.name.strategy"],
             ),
+            is_enforced: topic.get("thalweg.validation.mode").is_none_or(|mode| mode.trim() != "report"),
         })
     }
 

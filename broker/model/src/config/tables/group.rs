@@ -1,7 +1,7 @@
-//! Per-group settings (KIP-848, KIP-932, KIP-1071): all of Kafka's `GroupConfig`.
+//! Per-group settings (KIP-848, KIP-932, KIP-1071): all of Kafka's `GroupConfig`, and Thalweg's own.
 
 use super::reasons;
-use crate::config::schema::Check::{Any, AtLeast, OneOf};
+use crate::config::schema::Check::{Any, AtLeast, Fraction, OneOf};
 use crate::config::schema::DefaultValue::{Is, Unset};
 use crate::config::schema::Use::{NoEffect, Used};
 use crate::config::schema::{ConfigKey, keys};
@@ -65,6 +65,16 @@ pub const GROUP_KEYS: &[ConfigKey] = keys! {
         "Maximum number of tasks that warm up on another member at once before they move."
     "streams.task.offset.interval.ms": Int = Is("60000"), AtLeast(1), Medium, ClusterWide, Used;
         "How often members report their task offsets."
+    "thalweg.deadletterqueue.copy.headers.enable": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
+        "Whether a dead letter that copies its record keeps the record's own headers too."
+    "thalweg.share.redelivery.delay.ms": Int = Is("0"), AtLeast(0), Medium, ClusterWide, Used;
+        "How long a share group's record waits after its first failed delivery; 0 delivers it again at once."
+    "thalweg.share.redelivery.delay.factor": Double = Is("2.0"), Fraction(1.0, 100.0), Medium, ClusterWide, Used;
+        "Factor by which each further failed delivery multiplies the delay."
+    "thalweg.share.redelivery.delay.max.ms": Int = Is("300000"), AtLeast(0), Medium, ClusterWide, Used;
+        "Longest delay of a redelivery, unless the first delay is longer."
+    "thalweg.share.redelivery.delay.jitter": Double = Is("0.2"), Fraction(0.0, 1.0), Low, ClusterWide, Used;
+        "Largest fraction by which a delay is lengthened, so that records that failed together return apart."
 };
 
 /// The row of a group's key.

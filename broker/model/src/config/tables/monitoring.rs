@@ -13,8 +13,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Limit on the series of each metric that names topics, groups or client software. Further series are \
          omitted and counted."
     "thalweg.metrics.clients.max": Int = Is("500"), Between(0, 10_000), Low, ClusterWide, Used;
-        "Clients that get their own series. A client is a user, a client id and an address. Further clients share \
-         the series `(other)`."
+        "The number of clients, the busiest first, that get their own series. A client is a user, a client id and an \
+         address. Further clients share their user's series `(other)`."
     "thalweg.metrics.lag.interval.ms": Long = Is("10000"), Between(0, 3_600_000), Low, ClusterWide, Used;
         "Minimum interval between measurements of group lag. Only a scrape starts a measurement."
     "thalweg.slow.request.ms": Long = Is("250"), AtLeast(0), Medium, ClusterWide, Used;

@@ -22,7 +22,8 @@ pub(super) const NOT_YET: &str = "it is not implemented in this version";
 pub(super) const OFFSETS_CODEC: &str = "offset records are stored uncompressed";
 pub(super) const OFFLOAD: &str = "assignments are computed on the core that owns the group";
 pub(super) const PLUGIN: &str = "Java classes cannot be loaded";
-pub(super) const POLICY: &str = "Java classes cannot be loaded, so the policy would not be enforced";
+pub(super) const POLICY: &str =
+    "Java classes cannot be loaded, so the policy would not be enforced; use `thalweg space`";
 pub(super) const PREALLOCATE: &str = "the write-ahead log and the segments of busy partitions always get space ahead";
 pub(super) const PROVIDERS: &str = "values are read literally, so ${provider:key} would not be replaced";
 pub(super) const PURGATORY: &str = "there is no purgatory: waiting requests are removed when they complete";

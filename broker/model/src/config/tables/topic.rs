@@ -192,6 +192,9 @@ topic_settings! {
         "Whether cuts and backups include the topic's records, if the cluster has a remote store. They always include \
          those of a tiered topic."
         field backup_enable: bool;
+    "thalweg.deletion.protection": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
+        "Whether a deletion of the topic is refused. Retention and DeleteRecords still remove its records."
+        field is_protected: bool;
     "thalweg.leader.racks": List = Is(""), Any, Medium, ClusterWide, Used;
         "Racks whose replicas should lead, the first one preferably. Others lead only while none of those is in sync."
         field leader_racks: Vec<String>;

@@ -110,7 +110,10 @@ fn every_group_setting_of_kafka_is_here() {
         compare(key, &row);
         seen.insert(key.name);
     }
-    assert_eq!(seen, tables::GROUP_KEYS.iter().map(|key| key.name).collect());
+    assert_eq!(
+        seen,
+        tables::GROUP_KEYS.iter().map(|key| key.name).filter(|name| !name.starts_with("thalweg.")).collect()
+    );
 }
 
 #[test]

@@ -173,6 +173,13 @@ pub struct MirrorPartition {
     pub given_up_epochs: Option<(i32, i32)>,
 }
 
+impl MirrorPartition {
+    /// Whether a copy up to `end` lacks records that its source had when the copy began.
+    pub fn is_unfinished_at(&self, end: i64) -> bool {
+        end < self.recopy_end.unwrap_or(0).max(self.may_skip_to)
+    }
+}
+
 /// Keeps producers from a topic that another cluster takes over.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -6,6 +6,7 @@ use thalweg_messages::link::{LinkRequest, LinkSpec, RemoteRequest, SwitchKind};
 use thalweg_messages::loss::{Consent, LossKind};
 use thalweg_messages::quarantine::QuarantineRequest;
 use thalweg_messages::remote::{Job, Source, StoreRequest};
+use thalweg_messages::space::{Space, SpaceRequest};
 use thalweg_messages::spared::SparedRequest;
 use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_model::security::acl::ResourceType;
@@ -35,13 +36,19 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         AdminRequest::Spared(SparedRequest::Release { items }) => {
             Entry::new("cluster.release_spared", "cluster", ResourceType::CLUSTER_NAME).with("count", items.len())
         }
+        AdminRequest::Space(SpaceRequest::Set { space, is_dry: false, .. }) => space_entry(space),
+        AdminRequest::Space(SpaceRequest::Delete { name }) => Entry::new("space.delete", "space", name),
         AdminRequest::DeleteSchemas => Entry::topic("topic.delete", SCHEMAS_TOPIC),
         AdminRequest::KeepMetadata { node } => Entry::node("cluster.recover_metadata", *node),
         AdminRequest::Diagnostics(request) => return diagnostics_entry(request, this_node),
         AdminRequest::Quarantine(request) => return quarantine_entry(request, this_node),
         AdminRequest::Link(request) => return link_entry(request),
         AdminRequest::Store(request) => return store_entry(request),
+        // Its handler records one event for each topic.
+        AdminRequest::ResetGroup { .. } => return None,
         AdminRequest::Nodes
+        | AdminRequest::Space(_)
+        | AdminRequest::Usage(_)
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
         | AdminRequest::Pinned
@@ -56,6 +63,20 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         | AdminRequest::Metrics { .. }
         | AdminRequest::Audit(_) => return None,
     })
+}
+
+fn space_entry(space: &Space) -> Entry {
+    let mut entry = Entry::new("space.set", "space", &space.name)
+        .with("prefix", &space.prefix)
+        .with("owner", &space.owner)
+        .with("protected", space.is_protected);
+    for (key, budget) in [("max_partitions", space.max_partitions), ("max_bytes", space.max_bytes)] {
+        entry = budget.into_iter().fold(entry, |entry, budget| entry.with(key, budget));
+    }
+    for (kind, entries) in [("default", &space.defaults), ("bound", &space.bounds)] {
+        entry = entries.iter().fold(entry, |entry, (key, text)| entry.with(&format!("{kind}.{key}"), text));
+    }
+    entry
 }
 
 /// A reading is recorded once for each segment.

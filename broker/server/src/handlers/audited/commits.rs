@@ -1,7 +1,8 @@
 //! Tells offset resets from the routine commits of consumers that assign their own partitions.
 //!
 //! Both send OffsetCommit without a member id. A consumer keeps its connection and moves forward, so a commit is
-//! routine if the connection recently committed to the same group and topic, and no offset moves back.
+//! routine if the connection recently committed to the same group and topic, no offset moves back, and each replaces the
+//! connection's own.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -54,6 +55,17 @@ impl OfClient {
         is_routine
     }
 
+    /// Whether this connection's last commit to the partition is known, and is not the `stored` offset.
+    pub(super) fn is_overtaken(&self, topic: &str, partition: i32, stored: i64) -> bool {
+        let key = HASHER.hash_one((HASHER.hash_one((self.key, topic)), partition));
+        self.lock().get(key).is_some_and(|own| own != stored)
+    }
+
+    /// Makes the commit that is being handled count as a reset.
+    pub(super) fn forget(&self, topic: &str) {
+        self.lock().forget(HASHER.hash_one((self.key, topic)));
+    }
+
     /// A panic ends the process, so a poisoned lock needs no handling.
     fn lock(&self) -> MutexGuard<'static, Commits> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
@@ -63,6 +75,15 @@ impl OfClient {
 impl Commits {
     fn replace(&mut self, key: u64, offset: i64) -> Option<i64> {
         self.current.insert(key, offset).or_else(|| self.previous.remove(&key))
+    }
+
+    fn get(&self, key: u64) -> Option<i64> {
+        self.current.get(&key).or_else(|| self.previous.get(&key)).copied()
+    }
+
+    fn forget(&mut self, key: u64) {
+        self.current.remove(&key);
+        self.previous.remove(&key);
     }
 
     fn expire(&mut self, now: Instant) {

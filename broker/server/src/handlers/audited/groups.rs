@@ -1,5 +1,7 @@
 //! Events of an administrator's changes to groups.
 
+use std::collections::BTreeMap;
+
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
 use thalweg_protocol::messages::{
@@ -9,7 +11,7 @@ use thalweg_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::{Audited, Codes, Entry, PartitionCodes, audit_partitions, commits, topic_name};
+use super::{Audited, Codes, Entry, PARTITIONS_PER_EVENT_MAX, PartitionCodes, audit_partitions, commits, topic_name};
 use crate::request::View;
 
 /// The default reason of Kafka's `Admin.removeMembersFromConsumerGroup`.
@@ -49,6 +51,18 @@ impl Audited for OffsetCommitRequest {
             audit_partitions(view, &entry, "offsets", offsets);
         }
     }
+}
+
+/// The events of a reset that fences the group's members.
+pub(crate) fn running_reset_entries(group: &str, offsets: &BTreeMap<String, BTreeMap<i32, i64>>) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    for (topic, partitions) in offsets {
+        let offsets: Vec<String> = partitions.iter().map(|(index, offset)| format!("{index}:{offset}")).collect();
+        let entry = Entry::group("group.set_offsets", group).with("topic", topic).with("fences_members", true);
+        entries
+            .extend(offsets.chunks(PARTITIONS_PER_EVENT_MAX).map(|some| entry.clone().with("offsets", some.join(","))));
+    }
+    entries
 }
 
 impl Audited for OffsetDeleteRequest {

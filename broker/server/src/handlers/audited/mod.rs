@@ -6,6 +6,7 @@ mod cluster;
 mod commits;
 mod configs;
 mod groups;
+mod rewinds;
 mod security;
 mod topics;
 
@@ -19,6 +20,8 @@ use uuid::Uuid;
 
 pub(crate) use self::cluster::admin_entry;
 pub(crate) use self::configs::quota_entry;
+pub(crate) use self::groups::running_reset_entries;
+pub(crate) use self::rewinds::{Committer, audit_replaced};
 use crate::audit::Entry;
 use crate::request::{Context, View};
 

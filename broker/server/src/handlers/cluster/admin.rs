@@ -27,6 +27,7 @@ use crate::audit::Entry;
 use crate::cores::Shared;
 use crate::handlers::audited;
 use crate::handlers::changes::Changes;
+use crate::handlers::teams;
 use crate::handlers::topics::k20_delete_topics::delete_schemas;
 use crate::refused::Refused;
 use crate::request::{Answer, Context, View};
@@ -163,7 +164,11 @@ async fn audited(context: &Context, Admitted { entry, request }: Admitted) -> Re
 fn authorize(view: &View, request: &AdminRequest) -> Result<(), ErrorCode> {
     view.check_cluster(match *request {
         // Each of its items is authorized by itself.
-        AdminRequest::Spared(_) => return Ok(()),
+        AdminRequest::Spared(_) | AdminRequest::Usage(_) | AdminRequest::ResetGroup { .. } => return Ok(()),
+        AdminRequest::Space(ref request) => match teams::spaces::operation(request) {
+            Some(operation) => operation,
+            None => return Ok(()),
+        },
         AdminRequest::Nodes
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
@@ -224,6 +229,11 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             None => Ok(AdminReply::Relayed(Relayed::Absent)),
         },
         AdminRequest::Spared(request) => spared::answer(context, request).await,
+        AdminRequest::Space(request) => teams::spaces::answer(context, request).await,
+        AdminRequest::Usage(request) => teams::usage::answer(context, request).await.map(AdminReply::Usage),
+        AdminRequest::ResetGroup { group, offsets } => {
+            teams::resets::answer(context, group, offsets).await.map(|()| AdminReply::Done)
+        }
         AdminRequest::Quarantine(request) => quarantine::answer(context, request).await.map(AdminReply::Quarantine),
         AdminRequest::DeleteSchemas => delete_schemas(context).await.map(|()| AdminReply::Done),
         AdminRequest::Pinned => Ok(AdminReply::Pinned(context.report(|view| pinned(&view.image)).await)),

@@ -10,9 +10,11 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_messages::space::REPLICAS;
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::Operation;
+use thalweg_model::space_rules::TopicRules;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_partition_reassignments_request::ReassignablePartition;
 use thalweg_protocol::messages::alter_partition_reassignments_response::{
@@ -68,7 +70,9 @@ fn plan(view: &View, request: &AlterPartitionReassignmentsRequest) -> Plan {
         let mut results = Vec::with_capacity(topic.partitions.len());
         for wanted in &topic.partitions {
             let mut result = ReassignablePartitionResponse::default().with_partition_index(wanted.partition_index);
-            match allowed.map_err(Refused::from).and_then(|()| command(&view.image, &topic.name, wanted, may_resize)) {
+            let planned =
+                allowed.map_err(Refused::from).and_then(|()| command(&view.image, &topic.name, wanted, may_resize));
+            match planned.and_then(|command| check_bound(view, &topic.name, wanted).map(|()| command)) {
                 Ok(command) => {
                     plan.changes.push(plan.slots.len(), command);
                     plan.slots.push(PartitionSlot { topic: plan.response.responses.len(), partition: results.len() });
@@ -111,6 +115,18 @@ fn command(
         }
     };
     Ok(Command::ReassignPartition { id: topic.id, partition: index.0, replicas, assigned: None })
+}
+
+/// A move that keeps the number of replicas passes, even if that lies outside the space's bound.
+fn check_bound(view: &View, name: &str, wanted: &ReassignablePartition) -> Result<(), Refused> {
+    let info = view.image.topic(name).and_then(|topic| topic.partition(PartitionIndex(wanted.partition_index)));
+    if let Some(rules) = TopicRules::of(&view.image, name, &view.config.layers)
+        && let Some(replicas) = &wanted.replicas
+        && info.is_some_and(|info| info.replication_factor() != replicas.len())
+    {
+        rules.check_count(REPLICAS, replicas.len())?;
+    }
+    Ok(())
 }
 
 /// Rejects a change of the replication factor. During a reassignment, the target's size counts.

@@ -11,14 +11,16 @@ pub(crate) mod k74_list_config_resources;
 use std::sync::Arc;
 use std::time::Instant;
 
-use thalweg_messages::topics::MIRROR_ORIGIN;
-use thalweg_model::config::alter::{self, AlterError, Alteration, BrokerTarget, Change};
+use thalweg_messages::space::Space;
+use thalweg_messages::topics::{MIRROR_ORIGIN, RETENTION_PAUSED};
+use thalweg_model::config::alter::{self, AlterOp, Alteration, BrokerTarget, Change};
 use thalweg_model::config::describe::{self, Described, Wanted};
 use thalweg_model::config::loggers::{LevelChanges, alter_loggers, kafka_name};
-use thalweg_model::config::{Config, Overrides, client_metrics, group};
+use thalweg_model::config::{Overrides, client_metrics, group};
 use thalweg_model::metadata::{ClusterLevel, Command, Topic};
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_model::space_rules::TopicRules;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{Quoted, check_topic_name};
 
@@ -57,13 +59,28 @@ pub enum Wish {
     Replace(Vec<(String, Option<String>)>),
 }
 
-impl From<AlterError> for Refused {
-    fn from(error: AlterError) -> Self {
-        let code = match &error {
-            AlterError::InvalidRequest(_) => ErrorCode::InvalidRequest,
-            AlterError::InvalidConfig(_) => ErrorCode::InvalidConfig,
-        };
-        Self::new(code, error.to_string())
+impl Wish {
+    /// In a space, a setting that loses its own value takes the space's default.
+    fn with_defaults_of(self, space: &Space) -> Self {
+        match self {
+            Self::Alter(mut alterations) => {
+                for alteration in alterations.iter_mut().filter(|alteration| alteration.op == AlterOp::Delete) {
+                    if let Some((_, text)) = space.default_settings().find(|(key, _)| **key == alteration.name) {
+                        alteration.op = AlterOp::Set;
+                        alteration.value = Some(text.clone());
+                    }
+                }
+                Self::Alter(alterations)
+            }
+            Self::Replace(mut entries) => {
+                for (key, text) in space.default_settings() {
+                    if entries.iter().all(|(name, _)| name != key) {
+                        entries.push((key.clone(), Some(text.clone())));
+                    }
+                }
+                Self::Replace(entries)
+            }
+        }
     }
 }
 
@@ -158,7 +175,7 @@ fn plan(view: &View, resource: &Resource, wish: Wish, mode: Mode) -> Result<Opti
     let Mode { validate_only, is_current } = mode;
     let config = &view.config;
     let change = match resource {
-        Resource::Topic(topic) => topic_change(topic, wish, config)?,
+        Resource::Topic(topic) => topic_change(view, topic, wish)?,
         Resource::Broker(target) => {
             let current = dynamic(view, *target);
             match wish {
@@ -187,6 +204,9 @@ fn plan(view: &View, resource: &Resource, wish: Wish, mode: Mode) -> Result<Opti
     }
 
     let has_conditions = view.image.level >= ClusterLevel::SAFEGUARDS;
+    if !has_conditions && matches!(resource, Resource::Topic(_) | Resource::Group(_)) {
+        alter::check_known_before_level_7(&change.set)?;
+    }
     let is_empty = change.set.is_empty() && change.unset.is_empty();
     // In an image that lags, a real change can look empty. The condition reveals that.
     if validate_only || (is_empty && (is_current || !has_conditions)) {
@@ -229,8 +249,14 @@ fn command(resource: &Resource, node_id: i32, Change { set, unset, .. }: Change)
     }
 }
 
-fn topic_change(topic: &Topic, wish: Wish, config: &Config) -> Result<Change, Refused> {
+fn topic_change(view: &View, topic: &Topic, wish: Wish) -> Result<Change, Refused> {
+    let config = &view.config;
     let current = topic.configs_with_marks();
+    let rules = TopicRules::of(&view.image, &topic.name, &config.layers);
+    let wish = match &rules {
+        Some(rules) => wish.with_defaults_of(rules.space),
+        None => wish,
+    };
     let change = match wish {
         Wish::Alter(alterations) => alter::alter_topic(&current, &alterations, &config.layers)?,
         Wish::Replace(entries) => alter::replace_topic(&current, &entries, &config.layers)?,
@@ -240,11 +266,19 @@ fn topic_change(topic: &Topic, wish: Wish, config: &Config) -> Result<Change, Re
         let message = format!("The topic is a mirror of link `{}`, which sets {MIRROR_ORIGIN}.", mirror.link);
         return Err(Refused::new(ErrorCode::PolicyViolation, message));
     }
+    let mut after = current.clone();
+    after.extend(change.set.clone());
+    after.retain(|key, _| !change.unset.contains(key));
     if let Some(own) = OwnTopic::of(topic) {
-        let mut after = current.clone();
-        after.extend(change.set.clone());
-        after.retain(|key, _| !change.unset.contains(key));
         own.check_settings(&config.topic_config(&current), &config.topic_config(&after))?;
+    }
+    if let Some(rules) = rules {
+        // Only an operator may pause a bounded retention. The bounds hold for the time after the pause, too.
+        let mut before = current;
+        if before.remove(RETENTION_PAUSED).is_some() || view.is_allowed_to_cluster(Operation::Alter) {
+            after.remove(RETENTION_PAUSED);
+        }
+        rules.check_settings(Some(&before), &after)?;
     }
     Ok(change)
 }

@@ -138,6 +138,7 @@ fn describe(context: &Context, key: &Key, offsets: Offsets, outcome: Outcome, re
         Outcome::AtEnd | Outcome::Available(_) => {}
         Outcome::Records(records) => {
             context.core.recorder.note_fetched(records.group, records.size_bytes as u64, records.count());
+            context.account_read(records.group, records.size_bytes);
             context.timeline.set_partition(records.group);
             data.aborted_transactions = read_committed.then(|| records.aborted.iter().map(tell).collect());
             return FetchPartition { data, records: records.chunks };

@@ -21,6 +21,7 @@ use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use super::Refusals;
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
 use crate::coordination::stale_commits::{self, Commit};
+use crate::handlers::audited::{Committer, audit_replaced};
 use crate::handlers::pieces::{self, Pieces, of_topic};
 use crate::handlers::{groups, split};
 use crate::request::Context;
@@ -114,10 +115,17 @@ async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitR
     let group = request.group_id.0.clone();
     let asking =
         groups::ask(context, Operation::Read, &group, move |shard, caller, now| shard.commit(&request, caller, now));
-    let stored = match asking.await {
+    let mut stored = match asking.await {
         Ok(response) => response,
         Err(code) => return wire::commit_error(asked, code),
     };
+    let is_member = asked.generation_id_or_member_epoch >= 0;
+    let committer = if is_member { Committer::Member(&asked.member_id) } else { Committer::Outsider };
+    for topic in &mut stored.topics {
+        let results =
+            topic.partitions.iter_mut().map(|it| (it.partition_index, it.error_code, &mut it.unknown_tagged_fields));
+        audit_replaced(context, committer, &group, &topic.name, results);
+    }
     merge(asked, stored, &refused)
 }
 

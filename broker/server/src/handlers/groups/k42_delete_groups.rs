@@ -10,6 +10,7 @@ use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, Grou
 use thalweg_reactor::{Budget, join_bounded};
 
 use crate::handlers::{groups, share, stepwise};
+use crate::refused::Refused;
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
@@ -30,6 +31,11 @@ async fn delete(context: &Context, id: GroupId, share_turns: &Budget) -> Vec<Del
         |code: ErrorCode| vec![DeletableGroupResult::default().with_group_id(id.clone()).with_error_code(code.code())];
     if let Err(code) = context.check_group(Operation::Delete, &id) {
         return failed(code);
+    }
+    if let Err(protection) = context.core.image().spaces.check_deletion("group", &id) {
+        let mut result = DeletableGroupResult::default().with_group_id(id.clone());
+        Refused::from(protection).write(&mut result.error_code, &mut result.error_message);
+        return vec![result];
     }
     // Delete a share group's state first. If that fails, the group still exists and the client can retry.
     let forgotten = match context.core.share_group_has_members(&id.0).await {

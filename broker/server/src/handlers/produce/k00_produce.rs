@@ -7,6 +7,7 @@
 //!   starts after the verified batches have gone to their owners.
 //! - Heavy batches, recompression and schema validation on other threads delay the next request in the same way
 //!   ([`super::recompress`], [`super::schemas`]).
+//! - The topics of a space that has reached its budget of bytes refuse records with POLICY_VIOLATION.
 //! - A service that acts for itself can make an append conditional ([`thalweg_service::only_at`]).
 //! - Writes to internal topics are rejected, because only coordinators write there (`ReplicaManager.appendRecords`).
 //! - acks=0 has no response. acks=1 waits until the batches are durable on the leader, and acks=all until they are
@@ -37,8 +38,9 @@ use thalweg_reactor::{unblock, yield_if_due};
 use thalweg_replica::partition::{Admitted, Appended};
 
 use super::plan::Plan;
+use super::schemas::Explained;
 use super::transactional;
-use crate::append::{Item, Part, RecordErrors, Timing, execute};
+use crate::append::{Item, Outcome, Part, RecordErrors, Timing, execute};
 use crate::handlers::stepwise::Pace;
 use crate::handlers::topics;
 use crate::request::{Answer, Context, Pending, Starting, encode_small};
@@ -143,7 +145,7 @@ fn send(context: Context, body: Bytes, plan: Plan) -> Starting {
     if let Some(code) = refused {
         refuse_all(&mut response, code);
         let none: Vec<future::Ready<Result<Part, Stopping>>> = Vec::new();
-        return Starting::Ordered(finish(context, acks, response, none).boxed_local());
+        return Starting::Ordered(finish(context, acks, response, none, Explained::new()).boxed_local());
     }
     context.client.asks(items.iter().map(|(owner, _)| *owner));
     if context.core.tracer.is_some() && context.core.view.config.borrow().monitoring.traces_headers_enable {
@@ -152,7 +154,7 @@ fn send(context: Context, body: Bytes, plan: Plan) -> Starting {
     }
     let transaction = transactional::Transaction::of(transactional_id, &items);
     if transaction.is_none() && recompression.is_empty() && validation.is_empty() {
-        return Starting::Ordered(append(context, acks, timeout, response, items));
+        return Starting::Ordered(append(context, acks, timeout, response, items, Explained::new()));
     }
     // The ordering phase ends when the batches have gone to their owners. It does not wait for the response.
     let prepared = async move {
@@ -161,11 +163,11 @@ fn send(context: Context, body: Bytes, plan: Plan) -> Starting {
         }
         let mut errors = RecordErrors::default();
         let growth = recompression.run(&context.core, &mut items, &mut errors).await;
-        validation.run(&context.core, &mut items, &mut errors).await;
-        (context, response, items, errors.take_charge(), growth)
+        let explained = validation.run(&context, &mut items, &mut errors).await;
+        (context, response, items, explained, errors.take_charge(), growth)
     };
-    let ordering = prepared.map(move |(context, response, items, charge, growth)| {
-        let answer = append(context, acks, timeout, response, items);
+    let ordering = prepared.map(move |(context, response, items, explained, charge, growth)| {
+        let answer = append(context, acks, timeout, response, items, explained);
         if charge.is_empty() && growth.is_none() {
             return answer;
         }
@@ -189,7 +191,14 @@ async fn await_order(starting: Starting) -> Pending {
 }
 
 /// Hands each owner its part before returning.
-fn append(context: Context, acks: i16, timeout: Duration, response: ProduceResponse, items: Items) -> Pending {
+fn append(
+    context: Context,
+    acks: i16,
+    timeout: Duration,
+    response: ProduceResponse,
+    items: Items,
+    explained: Explained,
+) -> Pending {
     let parts: Vec<_> = items
         .into_iter()
         .map(|(owner, mut items)| {
@@ -204,7 +213,7 @@ fn append(context: Context, acks: i16, timeout: Duration, response: ProduceRespo
             })
         })
         .collect();
-    finish(context, acks, response, parts).boxed_local()
+    finish(context, acks, response, parts, explained).boxed_local()
 }
 
 /// The offset that the only batch asks for. The batch becomes an ordinary one.
@@ -225,6 +234,7 @@ async fn finish(
     acks: i16,
     mut response: ProduceResponse,
     parts: Vec<impl Future<Output = Result<Part, Stopping>>>,
+    explained: Explained,
 ) -> Answer {
     // The parts of other cores proceed without being polled, and this core's has its own deadline.
     let mut done = Few::new();
@@ -243,6 +253,7 @@ async fn finish(
     let mut pace = Pace::of_partitions();
     for outcome in done.iter_mut().flat_map(|part| part.outcomes.drain(..)) {
         pace.advance().await;
+        account(&context, &outcome, &explained);
         let (topic, partition) = outcome.slot;
         let slot = response.responses.get_mut(topic).and_then(|topic| topic.partition_responses.get_mut(partition));
         if let Some(slot) = slot {
@@ -258,6 +269,17 @@ async fn finish(
     }
     name_leader(&context, &mut response).await;
     encode_small(context.correlation_id, context.version, &response)
+}
+
+/// A refusal that its producer retries is none for the accounts.
+fn account(context: &Context, outcome: &Outcome, explained: &Explained) {
+    let Some(client) = context.client.accounted_name() else { return };
+    let tallies = &context.core.clients.tallies;
+    match &outcome.result {
+        Ok(_) => tallies.note_written(client, outcome.sent),
+        Err(rejection) if rejection.code.is_retriable() || explained.contains(&outcome.slot) => {}
+        Err(rejection) => tallies.note_refused(client, outcome.sent.group, rejection.code, &rejection.message),
+    }
 }
 
 /// A worker counts the errors and frees the response, also if it is not sent.

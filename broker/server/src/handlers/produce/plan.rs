@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use thalweg_model::config::SchemaRules;
-use thalweg_model::metadata::Topic;
+use thalweg_model::metadata::{PartitionInfo, Topic};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
@@ -16,10 +16,11 @@ use uuid::Uuid;
 
 use super::k00_produce::{Items, items_of};
 use super::recompress::Recompression;
-use super::schemas::Validation;
+use super::schemas::{Place, Validation};
 use super::transactional;
 use crate::append::Item;
 use crate::handlers::topics;
+use crate::refused::Refused;
 use crate::request::Context;
 
 pub(super) struct Plan {
@@ -68,6 +69,17 @@ impl Plan {
             .and_then(|topic| may_write(context, topic).then_some(topic).ok_or(ErrorCode::InvalidTopicException));
         let validated = topic.ok().and_then(|topic| Some((topic, SchemaRules::of(&topic.configs)?)));
 
+        let why_full = topic.ok().and_then(|topic| image.spaces.of(&topic.name)?.why_full());
+        if matches!(topic, Err(ErrorCode::TopicAuthorizationFailed)) {
+            let denied = if by_id { image.topic_by_id(results.topic_id) } else { image.topic(&results.name) };
+            account_refusal(
+                context,
+                denied.and_then(|topic| topic.partitions.first()),
+                &ErrorCode::TopicAuthorizationFailed.into(),
+            );
+        }
+        let why_full = why_full.map(|why| Refused::new(ErrorCode::PolicyViolation, why));
+
         for partition in partitions {
             let slot = (topic_slot, results.partition_responses.len());
             let mut result = PartitionProduceResponse::default().with_index(partition.index.0).with_base_offset(-1);
@@ -77,13 +89,23 @@ impl Plan {
             let transactional = records.as_ref().and_then(|records| transactional::beginning(context.version, records));
             self.is_transactional |= transactional.is_some();
             match (info, records) {
+                (Ok(info), Some(_)) if let Some(refused) = &why_full => {
+                    account_refusal(context, Some(info), refused);
+                    refused.clone().write(&mut result.error_code, &mut result.error_message);
+                }
                 (Ok(_), Some(records)) if refuse_codec(context.version, &records, &mut result) => {}
                 (Ok(info), Some(records)) => {
                     if let Ok(topic) = topic {
                         self.recompression.consider(&context.core, topic, slot, &records, self.request_bytes);
                     }
                     if let Some((topic, rules)) = validated {
-                        self.validation.consider(&context.core, topic, rules, slot, &records);
+                        self.validation.consider(
+                            &context.core,
+                            topic,
+                            rules,
+                            Place { slot, group: info.group },
+                            &records,
+                        );
                     }
                     let item = Item {
                         slot,
@@ -105,6 +127,12 @@ impl Plan {
             }
             results.partition_responses.push(result);
         }
+    }
+}
+
+fn account_refusal(context: &Context, partition: Option<&PartitionInfo>, refused: &Refused) {
+    if let Some((client, info)) = context.client.accounted_name().zip(partition) {
+        context.core.clients.tallies.note_refused(client, info.group, refused.code, &refused.message);
     }
 }
 

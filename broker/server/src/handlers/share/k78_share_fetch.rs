@@ -116,6 +116,9 @@ async fn fetch(context: &Context, mut request: ShareFetchRequest) -> Result<Answ
         for (partition, got) in found {
             pace.advance().await;
             bytes += got.size_bytes();
+            if let Some(group) = got.group.filter(|_| !got.acquired.is_empty()) {
+                context.account_read(group, got.size_bytes());
+            }
             if got.is_news() || epoch == INITIAL_EPOCH {
                 answers.insert(partition, told(partition, got));
             }

@@ -139,11 +139,13 @@ async fn acknowledge_here(
     core.coordination.shares.get(group, &key.group).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let hosted = core.share_partition(group, &key).await?;
     let limits = core.share_settings(&key.group).limits;
-    let renewal = renews.then(|| core.now().monotonic);
     let change = hosted.with(|share| {
         share.set_limits(limits);
-        share.acknowledge(&member, &batches, renewal)
+        share.acknowledge(&member, &batches, renews, core.now().monotonic)
     })??;
+    if limits.backoff.is_some() {
+        core.coordination.shares.alarm.set(hosted.next_deadline());
+    }
     let Some(change) = change else { return Ok(()) };
     let written = core.keep_share(&hosted, change);
     // Other members can now acquire the released records.
@@ -180,8 +182,9 @@ async fn release_here(core: Core, group: GroupId, member: Member) {
     let limits = core.share_settings(&member.group).limits;
     let released = hosted.with(|share| {
         share.set_limits(limits);
-        share.release_member(&member.id)
+        share.release_member(&member.id, core.now().monotonic)
     });
+    core.coordination.shares.alarm.set(hosted.next_deadline());
     if let Ok(Some(change)) = released {
         let written = core.keep_share(&hosted, change);
         hosted.wake();

@@ -64,12 +64,13 @@ fn prepare(core: &Core, topic: &MissingTopic, room: &mut usize, placer: &mut Pla
         Refused::new(ErrorCode::PolicyViolation, message)
     })?;
     let factor = match topic.replication_factor {
-        0 | -1 => creation::default_factor(&core.shared.config, placer, &topic.name),
+        0 | -1 => creation::default_factor(&core.shared.config, &image, placer, &topic.name),
         factor => usize::try_from(factor).unwrap_or(0),
     };
     let assignments = creation::assign(placer, None, partitions, factor)?;
     let entries = topic.configs.iter().map(|(key, value)| (key.to_string(), Some(value.to_string())));
     let configs: BTreeMap<String, String> = alter::new_topic(&entries.collect::<Vec<_>>(), &core.config().layers)?;
     let is_factor_chosen = topic.replication_factor > 0;
-    Ok(NewTopic { name: topic.name.to_string(), internal: false, assignments, is_factor_chosen, configs })
+    let new = NewTopic { name: topic.name.to_string(), internal: false, assignments, is_factor_chosen, configs };
+    creation::admit(&core.config(), &image, new)
 }

@@ -1,16 +1,18 @@
 //! Topics that a request creates as a side effect.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use thalweg_cluster::balance::Placer;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::Reservations;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_reactor::yield_if_due;
+use thalweg_replica::errors::is_news;
 use uuid::Uuid;
 
 use crate::audit::Entry;
-use crate::creation::{NewTopic, audit_entry, by_default, check_free, create};
+use crate::creation::{NewTopic, admit, audit_entry, by_default, check_free, create};
 use crate::refused::Refused;
 use crate::request::{Context, View};
 
@@ -79,8 +81,9 @@ fn plan(view: &View, mut placer: Placer, mut names: Vec<String>) -> (Vec<NewTopi
         let beyond_limit = || Refused::from(ErrorCode::UnknownTopicOrPartition);
         let topic = check_free(&view.image, &name).and_then(|()| match room {
             0 => Err(beyond_limit()),
-            _ => by_default(&view.shared.config, &mut placer, &name),
+            _ => by_default(&view.shared.config, &view.image, &mut placer, &name),
         });
+        let topic = topic.and_then(|topic| admit(&view.config, &view.image, topic));
         match topic {
             Ok(topic) if topic.assignments.len() <= room => {
                 room -= topic.assignments.len();
@@ -92,7 +95,18 @@ fn plan(view: &View, mut placer: Placer, mut names: Vec<String>) -> (Vec<NewTopi
             }
             // Another request created the topic first.
             Err(refused) if refused.code == ErrorCode::TopicAlreadyExists => {}
-            Err(refused) => drop(failed.insert(name, refused.code)),
+            Err(refused) => {
+                // A Metadata response has no room for the sentence.
+                if refused.code == ErrorCode::PolicyViolation {
+                    let entry =
+                        Entry::topic("topic.create", &name).with("cause", "auto").with("reason", &refused.message);
+                    view.audit(entry.result(refused.code));
+                    if is_news(&format!("no automatic creation for {}", view.principal), Instant::now()) {
+                        tracing::warn!(topic = name, user = %view.principal, why = refused.message, "cannot create a topic automatically");
+                    }
+                }
+                failed.insert(name, refused.code);
+            }
         }
     }
     (new, failed)

@@ -305,12 +305,12 @@ async fn select<'a>(
 async fn create(context: &Context, names: Vec<String>) -> Failures {
     let may_create_all = context.is_allowed_to_cluster(Operation::Create);
     let image = context.core.image();
-    let partitions = context.core.shared.config.num_partitions;
 
     let mut allowed = Vec::new();
     let mut failed = Failures::new();
     for name in names {
         yield_if_due().await;
+        let partitions = creation::default_partitions(&context.core.shared.config, &image, &name);
         if !may_create_all && context.check_topic(Operation::Create, &name).is_err() {
             failed.insert(name, ErrorCode::TopicAuthorizationFailed);
         } else if creation::check_free(&image, &name).is_err() || context.change_partitions(partitions, 0).is_ok() {

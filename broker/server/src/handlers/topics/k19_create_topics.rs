@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use thalweg_cluster::balance::Placer;
+use thalweg_messages::space::REPLICAS;
 use thalweg_model::config::alter;
 use thalweg_model::config::describe::{self, Wanted};
 use thalweg_model::internal_topics::is_internal;
@@ -26,7 +27,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::yield_if_due;
 use uuid::Uuid;
 
-use crate::creation::{self, NewTopic};
+use crate::creation::{self, NewTopic, PartitionBudgets};
 use crate::handlers::changes::catch_up;
 use crate::refused::Refused;
 use crate::request::{Context, OverBudget, View};
@@ -38,7 +39,8 @@ const SETTINGS_PRICE_BYTES: usize = 16 * 1024;
 
 /// The needs of a request that precede its plan.
 struct Survey {
-    /// A permitted topic needs brokers that are missing from this node's image.
+    /// A permitted topic needs brokers that are missing from this node's image, or has a space, whose rules may just
+    /// have changed.
     is_behind: bool,
     /// The size of the settings' values, which the response repeats.
     given_bytes: usize,
@@ -105,13 +107,16 @@ impl Survey {
 fn is_behind(view: &View, request: &CreateTopicsRequest) -> bool {
     let may_create_all = view.is_allowed_to_cluster(Operation::Create);
     let may_create = |name: &str| may_create_all || view.is_allowed(Operation::Create, ResourceType::Topic, name);
-    request.topics.iter().any(|topic| asks_for_strangers(view, topic) && may_create(&topic.name))
+    let needs_news =
+        |topic: &CreatableTopic| asks_for_strangers(view, topic) || view.image.spaces.of(&topic.name).is_some();
+    request.topics.iter().any(|topic| needs_news(topic) && may_create(&topic.name))
 }
 
 fn asks_for_strangers(view: &View, topic: &CreatableTopic) -> bool {
     let brokers = &view.image.brokers;
     let factor = match topic.replication_factor {
-        -1 => view.shared.config.replication_factor_of(&topic.name).among(brokers.len()),
+        -1 => creation::default_of_space(&view.image, &topic.name, REPLICAS)
+            .unwrap_or_else(|| view.shared.config.replication_factor_of(&topic.name).among(brokers.len())),
         factor => usize::try_from(factor).unwrap_or_default(),
     };
     let mut assigned = topic.assignments.iter().flat_map(|assignment| &assignment.broker_ids);
@@ -126,6 +131,7 @@ fn plan(view: &View, request: &CreateTopicsRequest, mut placer: Placer) -> Plan 
     let may_create_all = view.is_allowed_to_cluster(Operation::Create);
     let mut room = PARTITIONS_PER_REQUEST_MAX;
 
+    let mut budgets = PartitionBudgets::default();
     let mut plan = Plan { results: Vec::with_capacity(occurrences.len()), accepted: Vec::new() };
     for topic in &request.topics {
         let checked = match occurrences.remove(&topic.name) {
@@ -136,7 +142,7 @@ fn plan(view: &View, request: &CreateTopicsRequest, mut placer: Placer) -> Plan 
             }
             Some(_) => Err(Refused::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
         };
-        match checked {
+        match checked.and_then(|new| budgets.take(&view.image, &new.name, new.assignments.len()).map(|()| new)) {
             Ok(new) => {
                 let result = success(view, topic, &new);
                 plan.accepted.push((plan.results.len(), new));
@@ -160,7 +166,7 @@ fn check(view: &View, topic: &CreatableTopic, room: &mut usize, placer: &mut Pla
     creation::check_free(&view.image, &topic.name.0)?;
     let assignments = if topic.assignments.is_empty() {
         let count = match topic.num_partitions {
-            -1 => config.num_partitions,
+            -1 => creation::default_partitions(config, &view.image, &topic.name),
             count => usize::try_from(count).ok().filter(|count| *count > 0).ok_or_else(|| {
                 Refused::new(
                     ErrorCode::InvalidPartitions,
@@ -169,7 +175,7 @@ fn check(view: &View, topic: &CreatableTopic, room: &mut usize, placer: &mut Pla
             })?,
         };
         let factor = match topic.replication_factor {
-            -1 => creation::default_factor(config, placer, &topic.name),
+            -1 => creation::default_factor(config, &view.image, placer, &topic.name),
             factor => usize::try_from(factor).ok().filter(|factor| *factor > 0).ok_or_else(|| {
                 Refused::new(
                     ErrorCode::InvalidReplicationFactor,
@@ -188,13 +194,9 @@ fn check(view: &View, topic: &CreatableTopic, room: &mut usize, placer: &mut Pla
     }
     let configs = configs(view, topic)?;
     let is_factor_chosen = topic.replication_factor != -1 || !topic.assignments.is_empty();
-    Ok(NewTopic {
-        name: topic.name.0.to_string(),
-        internal: is_internal(&topic.name.0),
-        assignments,
-        is_factor_chosen,
-        configs,
-    })
+    let internal = is_internal(&topic.name.0);
+    let new = NewTopic { name: topic.name.0.to_string(), internal, assignments, is_factor_chosen, configs };
+    creation::admit(&view.config, &view.image, new)
 }
 
 fn within(room: &mut usize, count: usize) -> Result<(), Refused> {

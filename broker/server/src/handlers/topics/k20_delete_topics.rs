@@ -1,7 +1,7 @@
 //! DeleteTopics
 //!
 //! Behaviour: responds once every core has released the topic. Its files are removed in the background.
-//! The cluster's own topics are refused.
+//! The cluster's own topics are refused, and the controller refuses protected ones.
 //!
 //! Version notes:
 //! - v5 adds error messages, and rejects deletions over the client's quota (KIP-599)

@@ -6,17 +6,19 @@
 use std::collections::HashMap;
 
 use thalweg_cluster::balance::Placer;
+use thalweg_messages::space::{PARTITIONS, REPLICAS};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::Command;
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_model::space_rules::TopicRules;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use thalweg_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use thalweg_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName};
 
-use crate::creation;
+use crate::creation::{self, PartitionBudgets};
 use crate::handlers::changes::{Changes, catch_up};
 use crate::refused::Refused;
 use crate::request::{Context, View};
@@ -52,11 +54,12 @@ pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -
     CreatePartitionsResponse::default().with_results(results)
 }
 
-/// Whether a permitted topic names a broker that is missing from this node's image.
+/// Whether a permitted topic names a broker that is missing from this node's image, or has a space.
 fn is_behind(view: &View, request: &CreatePartitionsRequest) -> bool {
     request.topics.iter().any(|topic| {
         let mut assigned = topic.assignments.iter().flatten().flat_map(|assignment| &assignment.broker_ids);
-        assigned.any(|node| !view.image.brokers.contains_key(&node.0))
+        let names_stranger = assigned.any(|node| !view.image.brokers.contains_key(&node.0));
+        (names_stranger || view.image.spaces.of(&topic.name).is_some())
             && view.is_allowed(Operation::Alter, ResourceType::Topic, &topic.name)
     })
 }
@@ -73,12 +76,13 @@ fn plan(
 
     let mut results = Vec::with_capacity(occurrences.len());
     let mut changes = Changes::default();
+    let mut budgets = PartitionBudgets::default();
     let mut room = PARTITIONS_PER_REQUEST_MAX;
     for topic in &request.topics {
         let checked = match occurrences.remove(&topic.name) {
             // A duplicate name gets a single error.
             None => continue,
-            Some(1) => check(view, topic, &mut room, &mut placer),
+            Some(1) => check(view, topic, &mut room, &mut budgets, &mut placer),
             Some(_) => Err(Refused::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
         };
         let mut result = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
@@ -95,6 +99,7 @@ fn check(
     view: &View,
     wanted: &CreatePartitionsTopic,
     room: &mut usize,
+    budgets: &mut PartitionBudgets,
     placer: &mut Placer,
 ) -> Result<Addition, Refused> {
     view.check_topic(Operation::Alter, &wanted.name)?;
@@ -138,5 +143,10 @@ fn check(
         Some(given) => given.iter().map(|one| one.broker_ids.iter().map(|id| id.0).collect()).collect(),
     };
     creation::check_assignments(image, &assignments)?;
+    if let Some(rules) = TopicRules::of(image, &topic.name, &view.config.layers) {
+        rules.check_count(PARTITIONS, count)?;
+        assignments.iter().try_for_each(|replicas| rules.check_count(REPLICAS, replicas.len()))?;
+    }
+    budgets.take(image, &topic.name, added)?;
     Ok(Addition { command: Command::AddPartitions { id: topic.id, existing, assignments }, partitions: added })
 }

@@ -30,6 +30,7 @@ use super::verification::{self, Abilities, Named, Patience};
 use crate::coordination::locate;
 use crate::coordination::stale_commits::{self, Commit};
 use crate::cores::Core;
+use crate::handlers::audited::{Committer, audit_replaced};
 use crate::handlers::groups::{self, Refusals, topic_ids};
 use crate::handlers::pieces::{self, Pieces, of_topic};
 use crate::handlers::{split, topics};
@@ -78,12 +79,17 @@ async fn commit(context: &Context, mut request: TxnOffsetCommitRequest) -> TxnOf
     }
     let asked = request.clone();
     let refused = take_refused(context, &mut request);
-    let stored = if request.topics.is_empty() {
+    let mut stored = if request.topics.is_empty() {
         TxnOffsetCommitResponse::default()
     } else {
         let failed = |code| wire::txn_commit_error(&request, code);
         store(context, request.clone()).await.unwrap_or_else(failed)
     };
+    for topic in &mut stored.topics {
+        let results =
+            topic.partitions.iter_mut().map(|it| (it.partition_index, it.error_code, &mut it.unknown_tagged_fields));
+        audit_replaced(context, Committer::Transaction(&asked.transactional_id), &asked.group_id, &topic.name, results);
+    }
     let mut response = merge(&asked, stored, &refused);
     if context.version < KNOWS_LOADING_FROM {
         hide_loading(&mut response);

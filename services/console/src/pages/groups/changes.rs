@@ -1,6 +1,6 @@
 //! Resetting a group's offsets, and deleting it.
 
-use thalweg_admin::groups::reset::{self, Goal, Target, Targets};
+use thalweg_admin::groups::reset::{self, Goal, Members, Target, Targets};
 use thalweg_admin::groups::{self, Listed};
 use thalweg_admin::lists::only;
 use thalweg_admin::scope;
@@ -49,25 +49,25 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
         visit.require(Operation::Read, On::Group(name))?;
         let named = visit.form.scopes("topics")?;
         let scopes = named.iter().map(|text| scope::parse(text)).collect::<Result<_, _>>().map_err(Problem::invalid)?;
+        let members = if visit.form.get("running").is_some() { Members::Fence } else { Members::Refuse };
         let command = Command::new("group reset-offsets")
             .operand(name)
             .option("--topic", &named)
-            .flag("--all-topics", named.is_empty());
+            .flag("--all-topics", named.is_empty())
+            .flag("--running", members == Members::Fence);
         let ((target, command), mut client) = (target(&visit.form, visit.review.now_ms(), command)?, visit.client());
         let time = if let Target::Time(unix_ms) = target { Some(unix_ms) } else { None };
-        let goal = Goal { group: name.to_owned(), scopes, targets: Targets::Same(target), creates_share_group: false };
+        let goal = Goal {
+            group: name.to_owned(),
+            scopes,
+            targets: Targets::Same(target),
+            creates_share_group: false,
+            members,
+        };
         let mut plan = only(reset::plan(&mut client, std::slice::from_ref(&group), &[goal]).await)?;
         // The coordinator would commit the other topics, and refuse only this one.
         plan.changes.iter().try_for_each(|change| visit.require(Operation::Read, On::Topic(&change.topic)))?;
-        let image = visit.image();
-        for change in &plan.changes {
-            visit.review.depends_on(&(
-                image.topic(&change.topic).map(|topic| topic.id),
-                change.partition,
-                change.before,
-            ));
-        }
-        visit.review.hold(plan.changes.iter_mut().map(|change| &mut change.after).collect());
+        hold_offsets(visit, &mut plan.changes, members);
         plan.keep_within_logs();
 
         let shifts =
@@ -84,9 +84,14 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             .effects(
                 time.map(|unix_ms| format!("It goes on with the first records from {} UTC.", format::time(unix_ms))),
             )
+            .effects((members == Members::Fence).then_some(
+                "Its members lose their partitions and join again, so they repeat whatever they have not committed.",
+            ))
             .details([table])
             .confirms(name))
     };
+    let running = Field::check("running", "Also while it has members")
+        .hint("To skip one record, move its partition to the next offset.");
     Form::new("Reset offsets", "Reset offsets", back(&group))
         .field(Field::choice("to", "Move to", TARGETS))
         .field(Field::text("at", "Time").hint("Such as `2026-11-20 07:00` in UTC, or `2h` for two hours ago."))
@@ -95,8 +100,25 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             Field::text("topics", "Topics")
                 .hint("Such as `orders payments:0,2`. Empty for all in which the group has offsets."),
         )
+        .fields((!group.is_share()).then_some(running))
         .run(visit, plan)
         .await
+}
+
+/// A running group commits while a person reads, so its review stays valid with later offsets.
+fn hold_offsets(visit: &Visit, changes: &mut [reset::Change], members: Members) {
+    let image = visit.image();
+    for change in changes.iter() {
+        let before = (members == Members::Refuse).then_some(change.before);
+        visit.review.depends_on(&(image.topic(&change.topic).map(|topic| topic.id), change.partition, before));
+    }
+
+    let mut offsets = Vec::new();
+    for change in changes {
+        offsets.push(&mut change.after);
+        offsets.extend(change.before.as_mut().filter(|_| members == Members::Fence));
+    }
+    visit.review.hold(offsets);
 }
 
 fn table(visit: &Visit, changes: &[reset::Change]) -> Html {

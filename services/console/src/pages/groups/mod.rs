@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use thalweg_admin::groups::lag::{GroupLag, PartitionLag, of_described};
 use thalweg_admin::groups::members::{self, Described, Member};
-use thalweg_admin::groups::{self, Listed};
+use thalweg_admin::groups::{self, Listed, retry};
 use thalweg_admin::lists::only;
 use thalweg_client::Brokers as _;
 use thalweg_client::coordinator::Key;
@@ -28,7 +28,7 @@ use crate::problem::{Problem, Result};
 use crate::ui::{Cell, Figure, Html, Link, Notice, Page, Table, Tone, facts, format};
 use crate::visit::{On, Visit};
 
-fn path(group: &str, rest: &str) -> String {
+pub(crate) fn path(group: &str, rest: &str) -> String {
     params::path("groups", group) + rest
 }
 
@@ -104,11 +104,19 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let page = Page::new(name)
         .under(Link::new("Groups", "groups"))
         .badge(Some(state(&described.state)))
+        .action(has_queue(visit, &listed), Link::new("Dead letters", path(name, "/letters")))
         .action(visit.may_change(Operation::Read, on), Link::new("Reset offsets", path(name, "/reset")))
         .action(visit.may_change(Operation::Delete, on), Link::new("Delete", path(name, "/delete")).danger())
         .attempt(lag.map(|lag| Html::joined(lag_blocks(visit, &described, &lag, &figures, has_hidden))))
         .block(member_table(visit, &described, has_hidden));
     Ok(page.live(figures.is_complete()).reply(visit))
+}
+
+fn has_queue(visit: &Visit, group: &Listed) -> bool {
+    let image = visit.image();
+    let settings = image.group_configs.get(group.group.as_str());
+    let is_set = settings.is_some_and(|settings| settings.contains_key(retry::QUEUE_SETTING));
+    is_set && visit.may(Operation::DescribeConfigs, On::Group(&group.group))
 }
 
 fn lag_blocks(
@@ -221,6 +229,6 @@ fn member_table(visit: &Visit, group: &Described, has_hidden: bool) -> Html {
         .text("Assignment", assignment)
         .sorted("client")
         .section()
-        .empty("No members", "The group's offsets can be reset while it has none.")
+        .empty("No members", "A member appears here when it has joined.")
         .html(visit)
 }

@@ -77,7 +77,7 @@ fn source(setting: &Setting) -> Cell {
 }
 
 /// The value in units that people read.
-fn gloss(name: &str, value: &str) -> String {
+pub(super) fn gloss(name: &str, value: &str) -> String {
     match value.parse::<i64>() {
         Ok(-1 | i64::MAX) if name.ends_with(".ms") || name.ends_with(".bytes") => "no limit".to_owned(),
         Ok(ms @ 1000..) if name.ends_with(".ms") => format::duration(ms as f64 / 1000.0),

@@ -1,5 +1,6 @@
 //! Creating, widening, trimming and deleting a topic. The broker validates a request before its review.
 
+use std::ops::RangeBounds;
 use std::time::{Duration, Instant};
 
 use thalweg_admin::{scope, trim};
@@ -47,7 +48,7 @@ pub(crate) async fn create(visit: &Visit) -> Result<Reply> {
             .option("-c", settings.iter().map(|(key, value)| format!("{key}={value}")));
         let apply = async move {
             send_creation(visit, topic, false).await?;
-            await_leaders(visit, name, 1).await;
+            await_leaders(visit, name, ..).await;
             Ok(Done::new(format!("Topic `{name}` is created.")).then(path(name, "")))
         };
         let shape = match (checked.num_partitions, checked.replication_factor) {
@@ -89,7 +90,7 @@ async fn send_creation(visit: &Visit, topic: CreatableTopic, only_validates: boo
 }
 
 /// The next page would otherwise show the first elections as a failure.
-async fn await_leaders(visit: &Visit, topic: &str, partitions: usize) {
+async fn await_leaders(visit: &Visit, topic: &str, partitions: impl RangeBounds<i32> + Copy) {
     let (mut client, began) = (visit.client(), Instant::now());
     while began.elapsed() < ELECTION_WAIT_MAX
         && client
@@ -119,7 +120,7 @@ pub(crate) async fn add_partitions(visit: &Visit) -> Result<Reply> {
         send(total, true).await?;
         let apply = async move {
             send(total, false).await?;
-            await_leaders(visit, name, total.unsigned_abs() as usize).await;
+            await_leaders(visit, name, ..total).await;
             Ok(Done::new(format!("Topic `{name}` has {}.", count(total, "partition"))))
         };
         Ok(Plan::new(Command::new("topic add-partitions").operand(name).option("--to", [total]), apply)

@@ -64,6 +64,7 @@ pub(crate) fn page(visit: &Visit, topic: &Topic) -> Page {
         .tab(visit.may(Operation::Read, on), Link::new("Records", path(name, "/records")))
         .tab(true, Link::new("Partitions", path(name, "")))
         .tab(true, Link::new("Consumers", path(name, "/consumers")))
+        .tab(true, Link::new("Users", path(name, "/users")))
         .tab(visit.may(Operation::DescribeConfigs, on), Link::new("Settings", path(name, "/settings")))
 }
 
@@ -87,7 +88,7 @@ fn status(figures: &Latest<Sheet>, row: Row<'_>) -> Cell {
     }
 }
 
-fn replication_factor(topic: &Topic) -> usize {
+pub(super) fn replication_factor(topic: &Topic) -> usize {
     topic.partitions.first().map_or(0, |partition| partition.replicas.len() - partition.removing.len())
 }
 

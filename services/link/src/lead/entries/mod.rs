@@ -1,7 +1,9 @@
-//! Follows the source's access rules, quotas and groups' settings. A link writes an entry only when the source changes it.
+//! Follows the source's access rules, quotas, groups' settings and spaces.
+//! A link writes an entry only when the source changes it.
 
 mod baseline;
 pub(crate) mod rules;
+mod spaces;
 
 use std::collections::BTreeSet;
 
@@ -27,9 +29,10 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
         } else if !lead.has_mirror(|stage| stage == Stage::Sealed)
             && lead.current().is_some_and(|link| link.state != LinkState::Promoted)
         {
-            for subject in [Subject::Rules, Subject::Quotas, Subject::GroupSettings] {
+            for subject in [Subject::Rules, Subject::Quotas, Subject::GroupSettings, Subject::Spaces] {
                 lead.tell(problem_with(subject), None);
             }
+            lead.tell(Problem::Misfits, None);
         }
         lead.rest(began, SETTINGS_INTERVAL).await;
     }
@@ -40,14 +43,19 @@ const fn problem_with(subject: Subject) -> Problem {
         Subject::Rules => Problem::Rules,
         Subject::Quotas => Problem::Quotas,
         Subject::GroupSettings => Problem::GroupSettings,
+        Subject::Spaces => Problem::Spaces,
     }
 }
 
 /// One round. Returns a failure that a repetition may avoid.
 pub(super) async fn follow<S: Site>(lead: &Lead<S>) -> Option<String> {
     let follows = lead.link.spec.follows;
-    let subjects =
-        [(Subject::Rules, follows.rules), (Subject::Quotas, follows.quotas), (Subject::GroupSettings, follows.offsets)];
+    let subjects = [
+        (Subject::Rules, follows.rules),
+        (Subject::Quotas, follows.quotas),
+        (Subject::GroupSettings, follows.offsets),
+        (Subject::Spaces, follows.settings),
+    ];
     let known = &mut *lead.baseline.lock().await;
 
     let mut passing = None;
@@ -73,12 +81,23 @@ pub(crate) async fn load(site: &impl Site, link: Uuid) -> Result<Baseline> {
 }
 
 async fn follow_subject<S: Site>(lead: &Lead<S>, known: &mut Option<Baseline>, subject: Subject) -> Result<()> {
-    let site = &lead.site;
     let baseline = match known.take() {
         Some(baseline) => known.insert(baseline),
-        None => known.insert(load(site, lead.link.id).await?),
+        None => known.insert(load(&lead.site, lead.link.id).await?),
     };
+    if subject == Subject::Spaces {
+        let (entries, omission) = spaces::read_source(lead, baseline).await?;
+        let outcome = copy(lead, baseline, subject, Sighted { entries, groups: None }).await;
+        lead.tell(Problem::Misfits, spaces::misfits(lead));
+        return outcome.and(omission.map_or(Ok(()), Err));
+    }
     let Some(sighted) = read_source(lead, subject, baseline).await? else { return Ok(()) };
+    copy(lead, baseline, subject, sighted).await
+}
+
+/// Writes the entries that the source has changed since the baseline.
+async fn copy<S: Site>(lead: &Lead<S>, baseline: &mut Baseline, subject: Subject, sighted: Sighted) -> Result<()> {
+    let site = &lead.site;
     let mut changed = baseline.changed(subject, &sighted);
     if subject == Subject::Rules {
         hold_back_grants(lead, &sighted.entries, &mut changed).await?;
@@ -144,6 +163,7 @@ async fn read_source<S: Site>(lead: &Lead<S>, subject: Subject, baseline: &Basel
         }
         Subject::Quotas => return Ok(Some(whole(lead.control.quotas().await?))),
         Subject::GroupSettings => {}
+        Subject::Spaces => unreachable!("spaces have a reader of their own"),
     }
 
     let selection = Selection::parse(&lead.link.spec.groups)?;
@@ -184,6 +204,7 @@ async fn read_own(site: &impl Site, subject: Subject) -> Result<Entries> {
             site.own().rules().await?.ok_or_else(without_authorizer)
         }
         Subject::Quotas => site.own().quotas().await,
+        Subject::Spaces => Ok(spaces::read_own(&site.image())),
         Subject::GroupSettings => {
             let mut entries = Entries::new();
             for (group, settings) in &site.image().group_configs {
@@ -199,7 +220,9 @@ async fn write<'a>(site: &impl Site, subject: Subject, edits: &'a [Edit]) -> Vec
     let mut failed = Vec::new();
     let mut lists = vec![edits];
     while let Some(list) = lists.pop().filter(|list| !list.is_empty()) {
-        match site.edit(subject, list).await {
+        let outcome =
+            if subject == Subject::Spaces { spaces::edit(site, list).await } else { site.edit(subject, list).await };
+        match outcome {
             Ok(()) => {}
             Err(error) if list.len() > 1 && remote::is_final(&error) => {
                 let (first, second) = list.split_at(list.len() / 2);

@@ -55,6 +55,13 @@ impl Unread {
         self.0.contains_key(topic)
     }
 
+    /// The failures that were noted before the record could be loaded stay.
+    pub(super) fn add_earlier(&mut self, earlier: &Self) {
+        for (topic, failure) in &earlier.0 {
+            self.0.entry(topic.clone()).or_insert_with(|| failure.clone());
+        }
+    }
+
     /// Notes the last read of a promotion.
     pub(super) fn note_last_read(&mut self, view: &View, failure: Option<&str>) {
         for seen in view.in_stage(Stage::Sealed) {

@@ -420,7 +420,7 @@ impl Positions {
             self.shares.book.add_earlier(books.shares.clone());
             self.pairings.clone_from(&books.pairings);
             self.brought.extend(books.brought.clone());
-            self.unread.clone_from(&books.unread);
+            self.unread.add_earlier(&books.unread);
             self.stored = Some(books);
         }
         Ok(())

@@ -10,7 +10,7 @@ use thalweg_messages::link::{
     Bounds, Cut, CutKind, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
 };
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Link, is_mirrorable};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Link, Mirror, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_raft_types::Term;
 use thalweg_service::cut::{Cover, Covers, LocalPositions, NODE_ANSWER_TIME_MAX, Rounds, partitions};
@@ -34,6 +34,8 @@ enum Trouble {
     Switching,
     #[error("it is a mirror without a cut of its own")]
     Uncut,
+    #[error("it is a mirror whose link has not finished copying partition {0}")]
+    Unfinished(usize),
     #[error("the cut of its own link cannot be read: {0:.200}")]
     Unreadable(String),
 }
@@ -184,11 +186,7 @@ impl Draft<'_> {
             let moved = match &covers {
                 _ if offered.trouble.is_some() => Ok(()),
                 _ if mirror.stage == Stage::Returning => Err(Trouble::Switching),
-                _ if !link.has_cuts => {
-                    offered.kind = CutKind::Loose;
-                    offered.is_held = mirror.partitions.iter().any(|partition| partition.stop.is_some());
-                    Ok(())
-                }
+                _ if !link.has_cuts => offer_loosely(offered, mirror),
                 Err(error) => Err(Trouble::Unreadable(error.to_string())),
                 Ok(covers) => {
                     let cover = covers.as_ref().and_then(|covers| covers.of(topic)).ok_or(Trouble::Uncut);
@@ -237,6 +235,17 @@ async fn reported_cuts(site: &impl Site, link: &Link) -> BTreeMap<String, Mirror
     let Some(leader) = site.members().await.controller else { return BTreeMap::new() };
     let progress = unless(site.sleep(NODE_ANSWER_TIME_MAX), site.progress_of(leader, &link.spec.name)).await;
     progress.and_then(Result::ok).map(|progress| progress.cuts).unwrap_or_default()
+}
+
+/// A mirror without cuts is offered as it is, once it has all that its source had when its copy began.
+fn offer_loosely(offered: &mut OfferedTopic, mirror: &Mirror) -> Result<(), Trouble> {
+    let mut partitions = mirror.partitions.iter().zip(&offered.partitions);
+    if let Some(index) = partitions.position(|(known, own)| known.is_unfinished_at(own.end.offset)) {
+        return Err(Trouble::Unfinished(index));
+    }
+    offered.kind = CutKind::Loose;
+    offered.is_held = mirror.partitions.iter().any(|partition| partition.stop.is_some());
+    Ok(())
 }
 
 fn move_to(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_messages::link::GroupOffset;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, ImageRecord, Origin, RemoteCommand};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, ImageRecord, Origin, RemoteCommand, SpaceChange};
 use thalweg_service::cluster::{self, Cluster as _, GroupReset, Placing, ResetRule, TopicReset};
 use uuid::Uuid;
 
@@ -52,7 +52,8 @@ impl<S: Site> Lead<S> {
         self.show("creating the topics");
         let mut point = self.shared.read_point(&File::new(self.shared.owner()?, Kind::Seeds, seed)).await?;
         let mut commands = vec![Command::SetFeatures { levels: std::mem::take(&mut point.features) }];
-        commands.extend(std::mem::take(&mut point.records).into_iter().filter_map(command_of));
+        let records = std::mem::take(&mut point.records).into_iter();
+        commands.extend(records.filter_map(|record| command_of(record, &site.image())));
         self.submit_all(commands).await?;
 
         let missing = self.place_missing(seed, &point, ids).await?;
@@ -225,13 +226,18 @@ fn origin(seed: u64, topic: &SavedTopic) -> Origin {
     }
 }
 
-fn command_of(record: ImageRecord) -> Option<Command> {
+fn command_of(record: ImageRecord, image: &ClusterImage) -> Option<Command> {
     let unset = Vec::new();
     Some(match record {
         ImageRecord::BrokerConfigs { node_id, configs } => Command::SetBrokerConfigs { node_id, set: configs, unset },
         ImageRecord::GroupConfigs { group, configs } => Command::SetGroupConfigs { group, set: configs, unset },
         ImageRecord::ClientMetrics { name, configs } => Command::SetClientMetrics { name, set: configs, unset },
         ImageRecord::Security { change } => Command::ChangeSecurity { change },
+        // An operator may have made a space since the plan. A refusal would hold the restore up for good.
+        ImageRecord::Space { space, .. } if image.spaces.named(&space.name).is_none() => {
+            image.spaces.check_room_for(&space).ok()?;
+            Command::ChangeSpace { change: SpaceChange::Set { space: Box::new(space) } }
+        }
         _ => return None,
     })
 }

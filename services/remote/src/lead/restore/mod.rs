@@ -6,6 +6,7 @@
 //! | `wanted`, `search`, `inspect` | find the newest cut that fits the request, its losses, and a whole one to offer instead |
 //! | `prepare`, `inherit`, `omissions` | adapt it to this cluster, and name what it lacks |
 //! | `losses`, `rules` | find the losses that need the operator's consent |
+//! | `spaces` | decides which spaces are restored, and names the topics that do not fit theirs |
 //! | `finish` | creates the topics and groups; each partition's leader then takes its list from the seed |
 //! | `outcome` | reports what `finish` had to leave out |
 
@@ -19,6 +20,7 @@ mod outcome;
 mod prepare;
 mod rules;
 mod search;
+mod spaces;
 mod wanted;
 
 use std::collections::BTreeSet;
@@ -75,6 +77,7 @@ impl<S: Site> Lead<S> {
                 let choice = found.choice.map(|choice| format!("; {choice}")).unwrap_or_default();
                 return Err(Error::Invalid(format!("{unaccepted}{choice}")));
             }
+            assert!(wanted.is_cluster() || found.point.records.is_empty(), "a topic's restore changes no ACL");
             self.check_coordinators(&found.point).await?;
             if !self.hold(turn, &found.point).await? {
                 report.remarks.push(READ_ONLY_SOURCE.to_owned());
@@ -112,6 +115,16 @@ impl<S: Site> Lead<S> {
         remarks.extend(found.choice.clone());
         losses.extend(self.losses_of_groups(&found.point).await?);
         losses.extend(rules::unenforced(&found.point, &wanted.scope, &site.image(), &site.settings()));
+        remarks.extend(spaces::fit(
+            &mut found.point,
+            wanted.is_cluster(),
+            &site.image(),
+            &site.settings(),
+            &mut losses,
+        ));
+        if !wanted.is_cluster() {
+            found.point.records.clear();
+        }
 
         // This cluster's own cuts name only objects on which it relies already.
         if site.image().remote.owner != Some(found.file.owner) {

@@ -2,6 +2,7 @@
 
 use thalweg_messages::remote::Source;
 use thalweg_model::internal_topics::is_internal;
+use thalweg_model::metadata::{ImageRecord, SecurityChange};
 use thalweg_protocol::uuid_text;
 use thalweg_replica::orders::remote::OWN_TOPIC_PREFIX;
 use thalweg_text::time::format_ms;
@@ -103,7 +104,13 @@ impl Wanted {
         for topics in point.groups.values_mut() {
             *topics = topics.remove(saved_name).map(|offsets| (restored_name.clone(), offsets)).into_iter().collect();
         }
-        point.records.clear();
+        // The plan compares these with the cluster's own, and then drops them.
+        point.records.retain(|record| {
+            matches!(
+                record,
+                ImageRecord::Space { .. } | ImageRecord::Security { change: SecurityChange::CreateAcls { .. } }
+            )
+        });
         point.features.clear();
         Some(point)
     }

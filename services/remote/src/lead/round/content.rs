@@ -108,6 +108,8 @@ fn metadata(image: &ClusterImage) -> Point {
         match record {
             ImageRecord::Counters { features, .. } => point.features = features,
             ImageRecord::Security { change: SecurityChange::SetToken { .. } } => {}
+            // The other cluster measures it itself.
+            ImageRecord::Space { space, .. } => point.records.push(ImageRecord::Space { space, is_full: false }),
             ImageRecord::BrokerConfigs { node_id: None, .. }
             | ImageRecord::GroupConfigs { .. }
             | ImageRecord::ClientMetrics { .. }

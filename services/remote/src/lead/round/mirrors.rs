@@ -92,9 +92,7 @@ fn incompleteness(stage: Stage, known: &MirrorPartition, end: i64) -> Option<Str
     if stage == Stage::Returning {
         return Some("a failback is in progress".to_owned());
     }
-
-    let needed_end = known.recopy_end.unwrap_or(0).max(known.may_skip_to);
-    (end < needed_end).then(|| "its link has not finished copying it".to_owned())
+    known.is_unfinished_at(end).then(|| "its link has not finished copying it".to_owned())
 }
 
 async fn await_cut(cluster: &impl Cluster, draft: &Draft, link: &Link) -> Result<Cut, Trouble> {

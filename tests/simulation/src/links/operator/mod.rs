@@ -19,7 +19,7 @@ mod moves;
 mod opening;
 mod tombstone;
 mod watch;
-mod world;
+pub(super) mod world;
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -59,7 +59,7 @@ fn create(run: &Run, number: u64) {
     tell(run, Command::CreateTopic { name, id, internal: false, assignments: vec![vec![0, 1, 2]], configs });
 }
 
-pub(super) fn tell(run: &Run, command: Command) {
+pub(in crate::links) fn tell(run: &Run, command: Command) {
     run.leader(GROUP).into_iter().for_each(|core| core.tell_controller(vec![command.clone()]));
 }
 

@@ -21,6 +21,7 @@ use crate::progress::{self, Progress};
 
 use super::Arguments;
 use super::decode::Decoder;
+use super::filter::RecordFilter;
 use super::show::{Message, Show};
 
 /// The longest wait of one poll. The output is written after each poll.
@@ -36,6 +37,7 @@ const OUTPUT_SIZE_BYTES: usize = 64 << 10;
 
 pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Result<(), Failure> {
     let overrides = Overrides::parse(&arguments.property)?;
+    let filter = arguments.filter.open(global, &arguments.schemas.address, &overrides, arguments.schemas.context())?;
     let mut cluster = Cluster::connect_with(global, &overrides)?;
     let selection = select(&mut cluster, arguments)?;
     let partitions = selection.topics.iter().map(|topic| (topic.name.clone(), topic.partitions.len())).collect();
@@ -44,6 +46,7 @@ pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Res
     let mut printer = Printer {
         arguments,
         show,
+        filter,
         decoder,
         partitions,
         count: 0,
@@ -108,6 +111,7 @@ fn select(cluster: &mut Cluster, arguments: &Arguments) -> Result<Selection, Fai
 struct Printer<'a> {
     arguments: &'a Arguments,
     show: Show,
+    filter: Option<RecordFilter>,
     decoder: Option<Decoder>,
     /// Their number in each topic, at the start.
     partitions: BTreeMap<String, usize>,
@@ -183,6 +187,12 @@ impl Printer<'_> {
     }
 
     fn add(&mut self, Origin { topic, partition }: Origin<'_>, record: &Record) -> Result<(), Failure> {
+        if let Some(filter) = &self.filter
+            && !filter.matches(topic, partition, record)?
+        {
+            return Ok(());
+        }
+
         let topic_partitions = self.partitions.get(topic).copied();
         let mut message = Message { topic, partition, topic_partitions, record, decoded: None };
         message.decoded = self.decoder.as_mut().map(|decoder| decoder.decode(&message)).transpose()?;

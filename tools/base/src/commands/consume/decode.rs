@@ -36,7 +36,13 @@ pub(super) struct Options {
     #[arg(long, value_name = "NAME", requires = "decode", value_parser = context_prefix)]
     context: Option<String>,
     #[command(flatten)]
-    address: Address,
+    pub(super) address: Address,
+}
+
+impl Options {
+    pub(super) fn context(&self) -> &str {
+        self.context.as_deref().unwrap_or_default()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -87,17 +93,28 @@ impl Decoder {
         show: &Show,
     ) -> Result<Option<Self>, Failure> {
         let Some(parts) = options.decode else { return Ok(None) };
+        let registry = Registry::open(global, &options.address, overrides)?;
         Ok(Some(Self {
-            registry: Registry::open(global, &options.address, overrides)?,
             decodes_keys: parts != Parts::Value && show.has_keys(),
             decodes_values: parts != Parts::Key && show.has_values(),
             trusts_keys: parts == Parts::Key,
             has_origins: show.has_origins(),
-            context: options.context.clone().unwrap_or_default(),
+            ..Self::with(registry, options.context())
+        }))
+    }
+
+    pub(super) fn with(registry: Registry, context: &str) -> Self {
+        Self {
+            registry,
+            decodes_keys: true,
+            decodes_values: true,
+            trusts_keys: false,
+            has_origins: false,
+            context: context.to_owned(),
             schemas: HashMap::new(),
             key_schemas: HashMap::new(),
             undecoded: 0,
-        }))
+        }
     }
 
     /// Fails only if the registry does, because the record may then decode later.
@@ -125,7 +142,7 @@ impl Decoder {
             .hint("--json gives each reason, and --decode=value leaves binary keys alone"))
     }
 
-    fn part(&mut self, message: &Message<'_>, side: Side, bytes: Option<&[u8]>) -> Result<Part, Failure> {
+    pub(super) fn part(&mut self, message: &Message<'_>, side: Side, bytes: Option<&[u8]>) -> Result<Part, Failure> {
         let Some(bytes) = bytes else { return Ok(Part::default()) };
         let header = message.record.headers.iter().rfind(|(name, _)| name == side.header().as_bytes());
         let header = header.and_then(|(_, value)| value.as_deref());

@@ -2,6 +2,7 @@
 
 mod client;
 mod decode;
+pub mod filter;
 mod format;
 mod show;
 pub mod start;
@@ -18,7 +19,7 @@ use crate::global::Global;
 use format::Format;
 
 /// Without --group, every partition is read from --from on, and no offset is committed. With --group, reading continues
-/// at the group's committed offsets, and the printed records are committed.
+/// at the group's committed offsets, and the printed records are committed, with those that --filter has left out.
 #[derive(Debug, Args)]
 pub struct Arguments {
     #[arg(value_name = "TOPIC", required_unless_present = "regex")]
@@ -63,6 +64,8 @@ pub struct Arguments {
     property: Vec<(String, String)>,
     #[command(flatten)]
     schemas: decode::Options,
+    #[command(flatten)]
+    filter: filter::Options,
 }
 
 fn whole_name(expression: &str) -> Result<Regex, Box<dyn std::error::Error + Send + Sync>> {

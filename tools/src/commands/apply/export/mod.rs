@@ -14,6 +14,7 @@ use super::site::{Site, unless_denied};
 use crate::cli::Global;
 use crate::cluster::wait;
 use crate::commands::config::{self, Resource};
+use crate::failure::Failure;
 use crate::progress;
 use crate::registry::Address;
 
@@ -23,12 +24,16 @@ pub(crate) struct Arguments {
     /// Only these sections, separated by commas; `rules` includes the roles
     #[arg(long, value_name = "SECTION", value_delimiter = ',')]
     only: Vec<Section>,
+    /// Only the topics, groups and subjects of this space, as a file that changes and prunes only there
+    #[arg(long)]
+    space: Option<String>,
     #[command(flatten)]
     address: Address,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Section {
+    Spaces,
     Topics,
     Groups,
     Users,
@@ -37,13 +42,30 @@ enum Section {
     Schemas,
 }
 
+impl Section {
+    const fn is_of_space(&self) -> bool {
+        matches!(self, Self::Topics | Self::Groups | Self::Schemas)
+    }
+}
+
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<()> {
     let site = &mut Site::connect(global, &arguments.address)?;
     let is_whole = arguments.only.is_empty();
 
     let mut document = Map::default();
-    for section in Section::value_variants().iter().filter(|section| is_whole || arguments.only.contains(section)) {
+    if let Some(name) = &arguments.space {
+        if !arguments.only.iter().all(Section::is_of_space) {
+            return Err(Failure::usage("a space has only the sections topics, groups and schemas"));
+        }
+        site.confine_to(name)?;
+        document.put("space", name.as_str());
+    }
+
+    let fits_scope = |section: &Section| arguments.space.is_none() || section.is_of_space();
+    let is_wanted = |section: &&Section| is_whole && fits_scope(section) || arguments.only.contains(section);
+    for section in Section::value_variants().iter().filter(is_wanted) {
         let added = match section {
+            Section::Spaces => add_spaces(site, &mut document, is_whole),
             Section::Topics => add_topics(site, &mut document),
             Section::Groups => match add_groups(site, &mut document) {
                 // Without the section, the file leaves all groups alone.
@@ -62,6 +84,17 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<()> {
         added.map_err(|failure| failure.and_hint("--only exports other sections alone"))?;
     }
     global.output().emit(&document, Map::yaml)
+}
+
+/// The whole file of a cluster without spaces lacks the section, and so suits Kafka too.
+fn add_spaces(site: &mut Site, document: &mut Map, is_whole: bool) -> Result<()> {
+    let spaces = site.spaces()?;
+    let mut section = Map::default();
+    spaces.iter().for_each(|space| section.nest(&space.name, file::spaces::write(space)));
+    if !(is_whole && spaces.is_empty()) {
+        document.nest("spaces", Tree::Map(section));
+    }
+    Ok(())
 }
 
 fn add_topics(site: &mut Site, document: &mut Map) -> Result<()> {
@@ -129,8 +162,17 @@ fn has_registry(site: &mut Site) -> Result<bool> {
         return Ok(true);
     }
     for node in site.cluster.running_nodes()? {
-        let entries =
-            config::describe(&mut site.cluster, &Resource::Broker(node), &["thalweg.registry.listener".to_owned()])?;
+        let entries = match config::describe(
+            &mut site.cluster,
+            &Resource::Broker(node),
+            &["thalweg.registry.listener".to_owned()],
+        ) {
+            Err(failure) if site.scope.is_some() && failure.code().is_some_and(is_denial) => {
+                progress::note("warning: the file has no section `schemas`: name the registry with --registry URL");
+                return Ok(false);
+            }
+            entries => entries?,
+        };
         if entries.iter().any(|entry| entry.value.as_ref().is_some_and(|address| !address.is_empty())) {
             return Ok(true);
         }
@@ -140,6 +182,6 @@ fn has_registry(site: &mut Site) -> Result<bool> {
 
 fn add_schemas(site: &mut Site, document: &mut Map) -> Result<()> {
     site.require_own_registry()?;
-    document.nest("schemas", schemas::section(&site.registry)?);
+    document.nest("schemas", schemas::section(site)?);
     Ok(())
 }

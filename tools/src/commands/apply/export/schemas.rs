@@ -10,9 +10,10 @@ use thalweg_schema::{Policy, Rigor, Roles, Schema};
 use crate::commands::apply::Result;
 use crate::commands::apply::file::schemas::{self, Exported, REGISTRY};
 use crate::commands::apply::file::{Map, Tree};
+use crate::commands::apply::site::Site;
 use crate::commands::apply::versions::{self, Key, Versions, imports, versions_of};
 use crate::failure::Failure;
-use crate::registry::{Config, Definition, Registry, Version, context_of};
+use crate::registry::{Config, Definition, Version, context_of};
 
 const DEFAULT_LEVEL: &str = "BACKWARD";
 
@@ -25,9 +26,10 @@ struct Listing<'a> {
     labels: BTreeMap<Key, String>,
 }
 
-pub(super) fn section(registry: &Registry) -> Result<Tree> {
+pub(super) fn section(site: &Site) -> Result<Tree> {
+    let registry = &site.registry;
     let all = versions::with_merged_references(&versions::fetch(registry)?);
-    let listing = Listing::of(&all);
+    let listing = Listing::of(&all, site);
     if listing.subjects.contains_key(REGISTRY) {
         let problem = format!("a subject is called `{REGISTRY}`, which in the file means the whole registry");
         return Err(Failure::new(problem).hint("`thalweg schema export` can hold it"));
@@ -49,7 +51,7 @@ pub(super) fn section(registry: &Registry) -> Result<Tree> {
         let own_level = levels.get(scope).map(String::as_str);
         let inherited_level = levels.get(context_of(scope)).map_or(DEFAULT_LEVEL, String::as_str);
         let versions = listing.export(scope, own_level.unwrap_or(inherited_level));
-        if own_level.is_some() || !versions.is_empty() {
+        if site.has(scope) && (own_level.is_some() || !versions.is_empty()) {
             let name = if scope.is_empty() { REGISTRY } else { scope };
             section.nest(name, schemas::write(name, own_level, &versions));
         }
@@ -59,9 +61,10 @@ pub(super) fn section(registry: &Registry) -> Result<Tree> {
 
 impl<'a> Listing<'a> {
     /// A registry takes a schema only once for each subject, so of equal versions the file has the last.
-    fn of(all: &'a Versions) -> Self {
+    fn of(all: &'a Versions, site: &Site) -> Self {
         let needed: BTreeSet<Key> = all.values().flat_map(Version::needs).collect();
-        let names: BTreeSet<&str> = all.values().map(|version| version.subject.as_str()).collect();
+        let names: BTreeSet<&str> =
+            all.values().map(|version| version.subject.as_str()).filter(|name| site.has(name)).collect();
 
         let mut listing = Self { all, subjects: BTreeMap::new(), labels: BTreeMap::new() };
         for name in names {

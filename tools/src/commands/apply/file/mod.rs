@@ -9,6 +9,7 @@ pub(super) mod quotas;
 pub(super) mod rules;
 pub(super) mod schemas;
 pub(super) mod settings;
+pub(super) mod spaces;
 #[cfg(test)]
 mod tests;
 pub(super) mod topics;
@@ -21,6 +22,7 @@ use std::path::Path;
 
 use thalweg_admin::access::roles::Roles;
 use thalweg_admin::access::rules::Rules;
+use thalweg_messages::space::Space;
 
 pub(super) use self::node::Place;
 use self::node::{Member, Node};
@@ -31,6 +33,9 @@ use super::Result;
 pub(super) struct File {
     /// The id of the only cluster that the file is for.
     pub(super) cluster: Option<Placed<String>>,
+    /// The name of the only space in which the file changes and prunes.
+    pub(super) space: Option<Placed<String>>,
+    pub(super) spaces: Option<BTreeMap<String, Placed<Space>>>,
     pub(super) topics: Option<BTreeMap<String, topics::Topic>>,
     pub(super) groups: Option<BTreeMap<String, groups::Group>>,
     pub(super) users: Option<BTreeMap<String, users::User>>,
@@ -55,10 +60,13 @@ impl File {
         let folder = path.parent().unwrap_or(Path::new(""));
         let document = document::parse(path, text)?;
         let sections = document.fields(&[
-            "topics", "groups", "users", "rules", "roles", "quotas", "schemas", "keep", "cluster", "$schema",
+            "topics", "groups", "users", "rules", "roles", "quotas", "schemas", "keep", "cluster", "space", "spaces",
+            "$schema",
         ])?;
         Ok(Self {
             cluster: sections.optional("cluster", |node| placed(node, Node::name))?,
+            space: spaces::read_scope(&sections)?,
+            spaces: sections.optional("spaces", |node| by_name(node, spaces::read))?,
             topics: sections.optional("topics", |node| by_name(node, topics::read))?,
             groups: sections.optional("groups", |node| by_name(node, groups::read))?,
             users: sections.optional("users", |node| by_name(node, |user| users::read(user, folder)))?,

@@ -7,6 +7,7 @@ mod quotas;
 mod rules;
 mod schemas;
 mod settings;
+mod spaces;
 mod spared;
 mod step;
 mod topic_requests;
@@ -21,6 +22,7 @@ use serde::{Serialize, Serializer};
 use thalweg_admin::expiry;
 use thalweg_client::block_on;
 use thalweg_messages::loss::Losses;
+use thalweg_messages::space::Space;
 
 use self::spared::Spared;
 use self::step::{Batch, Step};
@@ -60,6 +62,10 @@ pub(super) struct Plan<'a> {
     file: &'a File,
     pruning: Pruning,
     linked: Linked,
+    /// The cluster's spaces before the run.
+    spaces: Vec<Space>,
+    /// The plan creates or alters a space, so the present bounds may not be those that its topics meet.
+    changes_spaces: bool,
     spared: Spared,
     /// The user of this command's own login.
     own_user: Option<String>,
@@ -108,6 +114,9 @@ impl<'a> Plan<'a> {
                     .hint("check -b or --profile"));
             }
         }
+        if let Some(Placed { value: name, place }) = &file.space {
+            spaces::check_scope(file, site.confine_to(name).map_err(place.blame())?)?;
+        }
         let plan = Self::compare(file, site, pruning)?;
         plan.warnings.iter().for_each(|warning| progress::note(format!("warning: {}", printable(warning))));
         Ok(plan)
@@ -124,6 +133,8 @@ impl<'a> Plan<'a> {
             file,
             pruning,
             linked,
+            spaces: site.spaces()?,
+            changes_spaces: false,
             spared: Spared::read(file, site)?,
             own_user: site.cluster.connector().security.user().map(str::to_owned),
             known_users: BTreeSet::new(),
@@ -136,6 +147,7 @@ impl<'a> Plan<'a> {
             warnings: Vec::new(),
         };
         // A user's denials and quotas precede the user, and a topic's schemas the topic. Deletions run the other way.
+        spaces::plan(&mut plan, site)?;
         rules::plan(&mut plan, site)?;
         quotas::plan(&mut plan, site)?;
         schemas::plan(&mut plan, site)?;

@@ -68,7 +68,7 @@ pub(super) fn alter(site: &mut Site, alterations: &[Alteration], mode: Mode) -> 
 }
 
 /// A broker describes a value in its own spelling. `kind` is Kafka's name of the type.
-fn is_same(kind: &str, described: &str, written: &str) -> bool {
+pub(super) fn is_same(kind: &str, described: &str, written: &str) -> bool {
     match kind {
         "BOOLEAN" => described.eq_ignore_ascii_case(written),
         "SHORT" | "INT" | "LONG" => written.parse::<i64>().is_ok_and(|number| described.parse() == Ok(number)),

@@ -104,7 +104,7 @@ pub(super) fn create(site: &mut Site, topics: &[Named<'_>], mode: Mode) -> Vec<R
     }
     match mode {
         Mode::Validate => outcomes,
-        Mode::Execute => confirm(site, topics.iter().map(|named| named.name), outcomes, |_, found| is_ready(found, 1)),
+        Mode::Execute => confirm(site, topics.iter().map(|named| named.name), outcomes, |_, found| is_ready(found, ..)),
     }
 }
 
@@ -127,10 +127,10 @@ fn confirm<'a>(
     outcomes: Vec<Result<()>>,
     has_changed: impl Fn(&str, &MetadataResponseTopic) -> bool,
 ) -> Vec<Result<()>> {
-    let changed: Vec<&str> =
-        names.zip(&outcomes).filter(|(_, outcome)| outcome.is_ok()).map(|(name, _)| name).collect();
-    let awaited = site.cluster.await_topics(&changed, has_changed);
-    outcomes.into_iter().map(|outcome| outcome.and_then(|()| awaited.clone())).collect()
+    let outcomes: Vec<(&str, Result<()>)> = names.zip(outcomes).collect();
+    let changed: Vec<&str> = outcomes.iter().filter(|(_, outcome)| outcome.is_ok()).map(|(name, _)| *name).collect();
+    let mut late = site.cluster.await_each_topic(&changed, has_changed);
+    outcomes.into_iter().map(|(name, outcome)| late.remove(name).map_or(outcome, Err)).collect()
 }
 
 /// A topic gets its partitions, then its replicas, and then its settings, such as a `min.insync.replicas` that needs
@@ -214,10 +214,9 @@ fn add_partitions(site: &mut Site, topics: &[(Named<'_>, Range<i32>)], mode: Mod
     if mode == Mode::Validate {
         return judged.collect();
     }
-    let totals: BTreeMap<&str, usize> =
-        topics.iter().map(|(named, added)| (named.name, added.end.unsigned_abs() as usize)).collect();
+    let added: BTreeMap<&str, &Range<i32>> = topics.iter().map(|(named, added)| (named.name, added)).collect();
     confirm(site, topics.iter().map(|(named, _)| named.name), judged.collect(), |name, found| {
-        totals.get(name).is_none_or(|total| is_ready(found, *total))
+        added.get(name).is_none_or(|added| is_ready(found, added.start..added.end))
     })
 }
 

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
 use thalweg_messages::topics::is_mark;
+use thalweg_protocol::ErrorCode;
 
 use super::settings::{self, Owner};
 use super::topic_requests::{self as requests, Mode, Named, Update, UpdateKind};
 use super::{Action, Batch, Plan, Result, Site};
 use crate::commands::config::Entry;
+use crate::failure::Failure;
 use crate::output::count;
 
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<String, metadata::Topic>) -> Result<()> {
@@ -43,15 +45,17 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
                 own.retain(|entry| {
                     is_named(&entry.key) || !is_mark(&entry.key) && !plan.spared.keeps_topic_setting(name, &entry.key)
                 });
+                // The removal of such a setting would bring it back.
+                own.retain(|entry| is_named(&entry.key) || !is_space_default(plan, name, entry));
                 plan_settings(plan, &mut updates, &mut resets, named, &own);
             }
         }
     }
 
     for batch in [&updates, &resets] {
-        requests::update(site, batch.items(), Mode::Validate).into_iter().collect::<Result<()>>()?;
+        check_valid(plan, requests::update(site, batch.items(), Mode::Validate))?;
     }
-    requests::create(site, missing.items(), Mode::Validate).into_iter().collect::<Result<()>>()?;
+    check_valid(plan, requests::create(site, missing.items(), Mode::Validate))?;
     plan.add_all(updates, |site, updates| requests::update(site, updates, Mode::Execute));
     plan.add_all(missing, |site, missing| requests::create(site, missing, Mode::Execute));
     plan.prune_all(resets, |site, resets| requests::update(site, resets, Mode::Execute));
@@ -70,6 +74,19 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
     }
     plan.prune_all(deletions, requests::delete);
     plan.check_kept(&plan.file.keep.topics, &existing.keys().map(String::as_str).collect::<Vec<_>>(), &pruned)
+}
+
+fn is_space_default(plan: &Plan<'_>, topic: &str, entry: &Entry) -> bool {
+    let default =
+        plan.spaces.iter().find(|space| space.contains(topic)).and_then(|space| space.defaults.get(&entry.key));
+    default.zip(entry.value.as_ref()).is_some_and(|(default, value)| settings::is_same(entry.kind, value, default))
+}
+
+/// The broker validates against the present spaces. If the plan changes those, only the run can tell what they allow.
+fn check_valid(plan: &Plan<'_>, outcomes: Vec<Result<()>>) -> Result<()> {
+    let mut failures = outcomes.into_iter().filter_map(Result::err);
+    let is_final = |failure: &Failure| !plan.changes_spaces || failure.code() != Some(ErrorCode::PolicyViolation);
+    failures.find(is_final).map_or(Ok(()), Err)
 }
 
 fn summary(Named { topic, .. }: Named<'_>) -> String {

@@ -55,4 +55,6 @@ pub(crate) const TOPIC_KEYS: &[ConfigKey] = keys! {
         "Whether each key must name a schema of its subject, and decode under it."
     "thalweg.value.payload.validation": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
         "Whether each value must name a schema of its subject, and decode under it."
+    "thalweg.validation.mode": String = Is("enforce"), OneOf(&["enforce", "report"]), Medium, ClusterWide, Used;
+        "Whether an invalid batch is refused, or is stored and only reported."
 };

@@ -25,7 +25,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let existing = versions::fetch(registry)?;
     let changed_levels = plan_levels(plan, registry, wanted)?;
 
-    let is_extra = |(subject, _): &&Key| !wanted.contains_key(subject);
+    let is_extra = |(subject, _): &&Key| !wanted.contains_key(subject) && site.has(subject);
     let mut extra: BTreeSet<Key> = existing.keys().filter(is_extra).cloned().collect();
     let mut missing = Vec::new();
     for Comparison { name, last_found, missing: lacking, .. } in compare::all(registry, wanted, &existing)? {

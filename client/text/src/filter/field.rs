@@ -8,11 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use thalweg_schema::json::{Json, Number};
 
-use crate::limits::DECODED_ROOM;
-use crate::records::lens::{Part, Seen};
+use super::{Content, Encoded, Searchable};
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(in crate::records) enum Field {
+pub enum Field {
     Key(Vec<Step>),
     Value(Vec<Step>),
     Header(String),
@@ -22,12 +21,12 @@ pub(in crate::records) enum Field {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(in crate::records) enum Step {
+pub enum Step {
     Member(String),
     Item(usize),
 }
 
-pub(in crate::records) enum Operand<'a> {
+pub enum Operand<'a> {
     Missing,
     Null,
     Number(Number),
@@ -36,7 +35,7 @@ pub(in crate::records) enum Operand<'a> {
 }
 
 impl<'a> Operand<'a> {
-    pub(in crate::records) fn text(&self) -> Option<&[u8]> {
+    pub fn text(&self) -> Option<&[u8]> {
         match self {
             Self::Number(number) => Some(number.as_str().as_bytes()),
             Self::Text(text) => Some(text),
@@ -69,7 +68,7 @@ impl<'a> Operand<'a> {
 }
 
 impl Field {
-    pub(in crate::records) fn of<'a>(&self, record: &'a Seen<'_>) -> Operand<'a> {
+    pub fn of<'a>(&self, record: &'a impl Searchable) -> Operand<'a> {
         match self {
             Self::Key(path) => within(record.key(), path),
             Self::Value(path) => within_encoded(record, path).unwrap_or_else(|| within(record.value(), path)),
@@ -77,17 +76,17 @@ impl Field {
                 Some((_, value)) => value.map_or(Operand::Null, Operand::Text),
                 None => Operand::Missing,
             },
-            Self::Partition => Operand::whole(record.partition.into()),
+            Self::Partition => Operand::whole(record.partition().into()),
             Self::Offset => Operand::whole(record.offset()),
-            Self::Timestamp => Operand::whole(record.timestamp_ms),
+            Self::Timestamp => Operand::whole(record.timestamp_ms()),
         }
     }
 }
 
-fn within_encoded(record: &Seen<'_>, path: &[Step]) -> Option<Operand<'static>> {
+fn within_encoded(record: &impl Searchable, path: &[Step]) -> Option<Operand<'static>> {
     let (Step::Member(name), rest) = path.split_first()? else { return None };
-    let (schema, framed) = record.encoded_value()?;
-    let member = schema.decode_member(&framed, name, DECODED_ROOM)?;
+    let Encoded { schema, framed, room } = record.encoded_value()?;
+    let member = schema.decode_member(&framed, name, room)?;
     Some(match rest.iter().try_fold(&member, |json, step| step.in_tree(json)).map(Operand::of_json) {
         Some(Operand::Text(text)) => Operand::Text(text.into_owned().into()),
         Some(Operand::Number(number)) => Operand::Number(number),
@@ -96,20 +95,20 @@ fn within_encoded(record: &Seen<'_>, path: &[Step]) -> Option<Operand<'static>> 
     })
 }
 
-fn within<'a>(part: &'a Part<'_>, path: &[Step]) -> Operand<'a> {
-    match (part, path.split_first()) {
-        (Part::Null, None) => Operand::Null,
-        (Part::Bytes { bytes, .. }, None) => Operand::Text((*bytes).into()),
-        (Part::Bytes { bytes, .. }, Some((first, rest))) => {
+fn within<'a>(content: Content<'a>, path: &[Step]) -> Operand<'a> {
+    match (content, path.split_first()) {
+        (Content::Null, None) => Operand::Null,
+        (Content::Bytes(bytes), None) => Operand::Text(bytes.into()),
+        (Content::Bytes(bytes), Some((first, rest))) => {
             let found = first
                 .in_text(bytes)
                 .and_then(|raw| rest.iter().try_fold(raw, |raw, step| step.in_text(raw.get().as_bytes())));
             found.map_or(Operand::Missing, Operand::of_raw)
         }
-        (Part::Decoded { json, .. }, _) => {
+        (Content::Decoded(json), _) => {
             path.iter().try_fold(json, |json, step| step.in_tree(json)).map_or(Operand::Missing, Operand::of_json)
         }
-        (Part::Null | Part::Hidden, _) => Operand::Missing,
+        (Content::Null | Content::Hidden, _) => Operand::Missing,
     }
 }
 

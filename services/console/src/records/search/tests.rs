@@ -12,7 +12,7 @@ const VALUE: &str = r#"{"id": 9007199254740993, "price": 12345678901234567890.10
 
 fn matches(text: &str, masked: &[&str]) -> Result<bool, String> {
     let headers = [(&b"trace.id"[..], Some(&b"t-1"[..])), (b"Card-Number", Some(b"4111")), (b"empty", None)];
-    let filter = Filter::parse(text, 1_700_000_060_000).map_err(|problem| problem.message)?;
+    let filter = Filter::parse(text, 1_700_000_060_000).map_err(|flaw| flaw.problem)?;
     Ok(with_record(Masks::new(masked, None), b"42", VALUE.as_bytes(), &headers, |record| filter.matches(record)))
 }
 

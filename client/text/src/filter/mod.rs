@@ -1,51 +1,20 @@
-//! The search's language: comparisons, joined by `and`, `or` and `not`. It has no loops and no patterns, so a record
+//! The language of filters: comparisons, joined by `and`, `or` and `not`. It has no loops and no patterns, so a record
 //! takes a time that is linear in its size.
 
 mod field;
 mod parse;
-#[cfg(test)]
-mod tests;
+mod record;
 
 use std::cmp::Ordering;
 
 use memchr::memmem::Finder;
-use serde::{Deserialize, Serialize};
 use thalweg_schema::json::{Json, Number};
 
-pub(super) use self::field::{Field, Operand};
-use super::lens::Seen;
-use crate::limits::DECODED_ROOM;
-use crate::problem::Result;
+pub use self::field::{Field, Operand};
+pub use self::record::{Content, Encoded, Searchable, as_integer, as_text};
 
-/// The text of a valid filter, for a decoder.
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Search {
-    text: String,
-    now_ms: i64,
-}
-
-impl Search {
-    pub(super) fn new(text: &str, now_ms: i64) -> Result<Self> {
-        Filter::parse(text, now_ms).map(|_| Self { text: text.to_owned(), now_ms })
-    }
-
-    /// The comparison that text such as `total > 100` probably means. It is searched for as it is.
-    pub(super) fn as_comparison(&self) -> Option<String> {
-        let comparison = format!("value.{}", self.text);
-        let is_filter = Filter::parse(&comparison, self.now_ms).is_ok_and(|it| !matches!(it, Filter::Anywhere(_)));
-        (self.is_text() && is_filter).then_some(comparison)
-    }
-
-    pub(super) fn is_text(&self) -> bool {
-        matches!(self.filter(), Filter::Anywhere(_))
-    }
-
-    pub(super) fn filter(&self) -> Filter {
-        Filter::parse(&self.text, self.now_ms).expect("it was parsed before")
-    }
-}
-
-pub(super) enum Filter {
+#[derive(Clone)]
+pub enum Filter {
     /// In the key, the value or a header.
     Anywhere(Literal),
     Compare(Field, Operator, Literal),
@@ -56,7 +25,7 @@ pub(super) enum Filter {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Operator {
+pub enum Operator {
     Equal,
     Less,
     AtMost,
@@ -67,7 +36,8 @@ pub(super) enum Operator {
     Ends,
 }
 
-pub(super) struct Literal {
+#[derive(Clone)]
+pub struct Literal {
     text: Box<Finder<'static>>,
     /// Also for a number in quotes, because formats differ in which of the two a 64-bit number is.
     number: Option<Number>,
@@ -100,11 +70,12 @@ impl Literal {
     }
 
     /// Rules a value out without decoding it.
-    fn may_be_in_value(&self, record: &Seen<'_>) -> bool {
-        let Some((schema, framed)) = self.is_word.then(|| record.encoded_value()).flatten() else { return true };
+    fn may_be_in_value(&self, record: &impl Searchable) -> bool {
+        let Some(Encoded { schema, framed, room }) = self.is_word.then(|| record.encoded_value()).flatten() else {
+            return true;
+        };
         let mut is_found = false;
-        schema.each_word(&framed, DECODED_ROOM, &mut |word| is_found |= self.is_in(word.as_bytes())).is_err()
-            || is_found
+        schema.each_word(&framed, room, &mut |word| is_found |= self.is_in(word.as_bytes())).is_err() || is_found
     }
 
     /// Text is ordered as a number only against a number. `007` therefore equals only `007`.
@@ -120,7 +91,7 @@ impl Literal {
 }
 
 impl Filter {
-    pub(super) fn matches(&self, record: &Seen<'_>) -> bool {
+    pub fn matches(&self, record: &impl Searchable) -> bool {
         match self {
             Self::Anywhere(literal) => {
                 let is_in = |text: Option<&[u8]>| text.is_some_and(|text| literal.is_in(text));

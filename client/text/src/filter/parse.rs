@@ -2,7 +2,7 @@
 
 use super::field::{Field, Step};
 use super::{Filter, Literal, Operator};
-use crate::problem::{Problem, Result};
+use crate::files::Flaw;
 
 const CHARACTERS_MAX: usize = 1000;
 const COMPARISONS_MAX: usize = 16;
@@ -34,9 +34,9 @@ struct Parser<'a> {
 }
 
 impl Filter {
-    pub(in crate::records) fn parse(text: &str, now_ms: i64) -> Result<Self> {
+    pub fn parse(text: &str, now_ms: i64) -> Result<Self, Flaw> {
         if text.chars().count() > CHARACTERS_MAX {
-            return Err(Problem::invalid(format!("The search is longer than {CHARACTERS_MAX} characters.")));
+            return Err(Flaw::new(format!("The search is longer than {CHARACTERS_MAX} characters.")));
         }
         let mut parser = Parser { rest: text, comparisons: 0, is_comparison: false, now_ms };
         match parser
@@ -48,7 +48,7 @@ impl Filter {
             Err(expected) => {
                 let place = Some(parser.rest.trim()).filter(|rest| !rest.is_empty());
                 let place = place.map_or_else(|| "its end".to_owned(), |rest| format!("`{rest:.40}`"));
-                Err(Problem::invalid(format!("The filter needs {expected} at {place}.")).hint(EXAMPLE))
+                Err(Flaw::new(format!("The filter needs {expected} at {place}.")).hint(EXAMPLE))
             }
         }
     }
@@ -56,13 +56,13 @@ impl Filter {
 
 impl Field {
     /// A column of the list. A bare name is a field of the value.
-    pub(in crate::records) fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self, Flaw> {
         let whole = |rest: &str| {
             let mut parser = Parser { rest, comparisons: 0, is_comparison: false, now_ms: 0 };
             parser.field().ok().filter(|_| parser.rest.is_empty())
         };
         whole(text).or_else(|| whole(&format!("value.{text}"))).ok_or_else(|| {
-            Problem::invalid(format!("`{text:.100}` is no field."))
+            Flaw::new(format!("`{text:.100}` is no field."))
                 .hint("Write columns like `amount, key.id, header.trace-id`.")
         })
     }
@@ -129,7 +129,7 @@ impl<'a> Parser<'a> {
             None => (self.run(|it| !it.is_whitespace() && it != ')').ok_or("a value")?.to_owned(), false),
         };
         let literal = match field {
-            Field::Timestamp => thalweg_text::time::parse(&(text + self.clock()), self.now_ms)
+            Field::Timestamp => crate::time::parse(&(text + self.clock()), self.now_ms)
                 .map(|ms| Literal::new(&ms.to_string(), false))
                 .ok_or("a time"),
             Field::Partition | Field::Offset => {

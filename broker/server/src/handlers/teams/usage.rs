@@ -1,0 +1,153 @@
+//! Adds up the nodes' accounts, as far as the client may see them.
+//!
+//! DESCRIBE_CONFIGS on a topic shows all its accounts, and DESCRIBE only the client's own.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use thalweg_cluster::question::usage::{Activity, UsageQuestion};
+use thalweg_messages::usage::{
+    Account, TOPICS_PER_REQUEST_MAX, TopicAccount, Total, UnusedTopic, UsageReply, UsageRequest,
+};
+use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::error::ErrorCode;
+use uuid::Uuid;
+
+use super::{check_level, may_see};
+use crate::accounting::{self, Answers};
+use crate::refused::Refused;
+use crate::request::{Context, View};
+
+pub(crate) async fn answer(context: &Context, request: UsageRequest) -> Result<UsageReply, Refused> {
+    check_level(&context.core.image())?;
+    let _turn = context.core.shared.usage.asking.lock().await;
+    match request {
+        UsageRequest::Accounts { topics } => accounts(context, topics).await,
+        UsageRequest::Totals { since_ms, until_ms } => {
+            let answers = accounting::ask_all(&context.core, &UsageQuestion::Totals { since_ms, until_ms }).await;
+            Ok(context.apart(move |view| totals(view, answers)).await)
+        }
+        UsageRequest::Unused { for_ms } => {
+            let idle_before_ms = context.core.wall_clock().0.saturating_sub(for_ms);
+            let answers = accounting::ask_all(&context.core, &UsageQuestion::Activity).await;
+            Ok(context.apart(move |view| unused(view, &answers, idle_before_ms)).await)
+        }
+    }
+}
+
+async fn accounts(context: &Context, names: Vec<String>) -> Result<UsageReply, Refused> {
+    if names.len() > TOPICS_PER_REQUEST_MAX {
+        let message = format!("a request for accounts names at most {TOPICS_PER_REQUEST_MAX} topics");
+        return Err(Refused::new(ErrorCode::InvalidRequest, message));
+    }
+
+    let mut answers = Answers::default();
+    for question in context.compute(names.len(), move |view| questions(view, &names)).await {
+        let more = accounting::ask_all(&context.core, &question).await;
+        answers.of_nodes.extend(more.of_nodes);
+        answers.silent_nodes.extend(more.silent_nodes);
+    }
+    Ok(context.apart(move |view| sum_accounts(view, answers)).await)
+}
+
+/// Unknown and hidden topics have no accounts.
+fn questions(view: &View, names: &[String]) -> Vec<UsageQuestion> {
+    let mut open = BTreeSet::new();
+    let mut only_own = BTreeSet::new();
+    for topic in names.iter().filter_map(|name| view.image.topic(name)) {
+        if view.is_allowed(Operation::DescribeConfigs, ResourceType::Topic, &topic.name) {
+            open.insert(topic.id);
+        } else if view.is_allowed(Operation::Describe, ResourceType::Topic, &topic.name) {
+            only_own.insert(topic.id);
+        }
+    }
+
+    let parts = [(open, None), (only_own, Some(view.principal.name.clone()))];
+    let parts = parts.into_iter().filter(|(topics, _)| !topics.is_empty());
+    parts.map(|(topics, user)| UsageQuestion::Accounts { topics: topics.into_iter().collect(), user }).collect()
+}
+
+fn sum_accounts(view: &View, answers: Answers) -> UsageReply {
+    let reply = without_figures(&answers);
+    let mut sums: BTreeMap<(&str, String), Account> = BTreeMap::new();
+    for (topic, user, account) in answers.of_nodes.into_iter().flat_map(|usage| usage.accounts) {
+        if let Some(name) = view.image.names.get(&topic) {
+            sums.entry((name, user)).or_default().add(account);
+        }
+    }
+    let accounts =
+        sums.into_iter().map(|((topic, user), account)| TopicAccount { topic: topic.to_owned(), user, account });
+    UsageReply { accounts: accounts.collect(), ..reply }
+}
+
+fn totals(view: &View, answers: Answers) -> UsageReply {
+    let reply = without_figures(&answers);
+    let sees_all = view.is_allowed_to_cluster(Operation::Describe);
+    let open = view.image.spaces.iter().filter(|info| may_see(view, &info.space, Operation::DescribeConfigs));
+    let open: BTreeSet<&str> = open.map(|info| info.space.name.as_str()).collect();
+
+    let mut sums: BTreeMap<(String, String), Total> = BTreeMap::new();
+    for total in answers.of_nodes.into_iter().flat_map(|usage| usage.totals) {
+        if !(sees_all || open.contains(total.space.as_str()) || total.user == view.principal.name) {
+            continue;
+        }
+        let add = |sum: &mut Total| {
+            sum.volume += total.volume;
+            sum.stored_bytes += total.stored_bytes;
+        };
+        sums.entry((total.space.clone(), total.user.clone())).and_modify(add).or_insert(total);
+    }
+    UsageReply { totals: sums.into_values().collect(), ..reply }
+}
+
+/// A topic counts only if every node has answered, and none has lost its accounts since `idle_before_ms`.
+fn unused(view: &View, answers: &Answers, idle_before_ms: i64) -> UsageReply {
+    let mut reply = without_figures(answers);
+    if !reply.silent_nodes.is_empty() {
+        return reply;
+    }
+    let last_loss_ms = answers.of_nodes.iter().filter_map(|usage| usage.last_loss_ms).max();
+    if last_loss_ms.is_some_and(|loss_ms| loss_ms > idle_before_ms) {
+        reply.gaps.push("A node's accounts were lost within that time, so no topic counts as unused.".to_owned());
+        return reply;
+    }
+
+    // A link writes its mirrors without a client.
+    let candidates = view.image.topics.values().filter(|topic| !topic.is_own() && topic.active_mirror().is_none());
+    for topic in candidates {
+        let Some(activity) = activity_of(answers, topic.id) else { continue };
+        let idle_since_ms = activity.last_use_ms.max(last_loss_ms).unwrap_or(0).max(activity.first_seen_ms);
+        if idle_since_ms <= idle_before_ms
+            && view.is_allowed(Operation::DescribeConfigs, ResourceType::Topic, &topic.name)
+        {
+            reply.unused.push(UnusedTopic {
+                topic: topic.name.to_string(),
+                space: view.image.spaces.of(&topic.name).map(|info| info.space.name.clone()).unwrap_or_default(),
+                last_use_ms: activity.last_use_ms,
+                idle_since_ms,
+                stored_bytes: activity.stored_bytes,
+            });
+        }
+    }
+    reply
+}
+
+/// A node that has joined later has seen every use of the topic that it has served.
+fn activity_of(answers: &Answers, topic: Uuid) -> Option<Activity> {
+    let known = answers.of_nodes.iter().filter_map(|usage| usage.activity.get(&topic).copied());
+    known.reduce(|sum, activity| Activity {
+        first_seen_ms: sum.first_seen_ms.min(activity.first_seen_ms),
+        last_use_ms: sum.last_use_ms.max(activity.last_use_ms),
+        stored_bytes: sum.stored_bytes + activity.stored_bytes,
+    })
+}
+
+/// The silent nodes and the gaps, each once.
+fn without_figures(answers: &Answers) -> UsageReply {
+    let silent_nodes: BTreeSet<i32> = answers.silent_nodes.iter().copied().collect();
+    let gaps: BTreeSet<&String> = answers.of_nodes.iter().flat_map(|usage| &usage.gaps).collect();
+    UsageReply {
+        silent_nodes: silent_nodes.into_iter().collect(),
+        gaps: gaps.into_iter().cloned().collect(),
+        ..UsageReply::default()
+    }
+}

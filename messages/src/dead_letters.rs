@@ -1,0 +1,15 @@
+//! The headers that describe a dead letter (KIP-1191).
+
+const PREFIX: &str = "__dlq.errors.";
+
+pub const TOPIC: &str = "__dlq.errors.topic";
+pub const PARTITION: &str = "__dlq.errors.partition";
+pub const OFFSET: &str = "__dlq.errors.offset";
+pub const GROUP: &str = "__dlq.errors.group";
+pub const DELIVERY_COUNT: &str = "__dlq.errors.delivery.count";
+pub const MESSAGE: &str = "__dlq.errors.message";
+
+/// Whether a header of this name describes a dead letter, and is none of the record's own.
+pub fn is_description(name: &[u8]) -> bool {
+    name.starts_with(PREFIX.as_bytes())
+}

@@ -1,0 +1,64 @@
+//! The definitions of the section `spaces`, and the names of a file that is confined to one.
+
+use thalweg_admin::spaces::{self, Effect};
+use thalweg_messages::space::Space;
+use thalweg_protocol::ErrorCode;
+
+use super::{Action, File, Plan, Result, Site};
+use crate::cluster::wait;
+use crate::commands::apply::file::{Place, Placed};
+use crate::commands::space::{await_space, misfits};
+
+/// Refuses a name outside the file's space.
+pub(super) fn check_scope(file: &File, space: &Space) -> Result<()> {
+    let mut names: Vec<(&str, &String, &Place)> = Vec::new();
+    names.extend(file.topics.iter().flatten().map(|(name, topic)| ("topic", name, &topic.place)));
+    names.extend(file.groups.iter().flatten().map(|(name, group)| ("group", name, &group.place)));
+    names.extend(file.schemas.iter().flatten().map(|(name, subject)| ("subject", name, &subject.place)));
+
+    match names.into_iter().find(|(_, name, _)| !space.contains(name)) {
+        Some((kind, name, place)) => Err(place
+            .fail(format_args!("{kind} `{name}` lies outside space `{}`", space.name))
+            .hint(format!("the names of that space begin with `{}`", space.prefix))),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
+    let Some(wanted) = &plan.file.spaces else { return Ok(()) };
+    let existing = plan.spaces.clone();
+
+    for Placed { value: space, place } in wanted.values() {
+        let previous = existing.iter().find(|other| other.name == space.name).cloned();
+        if previous.as_ref() == Some(space) {
+            continue;
+        }
+        match wait(spaces::set(site.cluster.brokers(), space, previous.as_ref(), Effect::Validate)) {
+            Ok(report) => plan.warnings.extend(misfits(&report)),
+            // A user who may only read can look for a drift.
+            Err(failure) if failure.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {}
+            Err(failure) => return Err(place.blame()(failure)),
+        }
+
+        let action = if previous.is_some() { Action::Alter } else { Action::Create };
+        let details: Vec<String> =
+            spaces::differences(previous.as_ref(), space).iter().map(ToString::to_string).collect();
+        plan.changes_spaces = true;
+        plan.add(vec![action.of("space", &space.name, details.join(", "))], move |site| {
+            wait(spaces::set(site.cluster.brokers(), space, previous.as_ref(), Effect::Apply))
+                .map_err(place.blame())?;
+            await_space(&mut site.cluster, &space.name, Some(space));
+            Ok(())
+        });
+    }
+
+    for space in existing.into_iter().filter(|space| !wanted.contains_key(&space.name)) {
+        if space.is_protected {
+            plan.warnings.push(format!("space `{}` is not in the file, and stays because it is protected", space.name));
+        } else if !plan.linked.mirrors.iter().any(|mirror| space.contains(mirror)) {
+            let difference = Action::Delete.of("space", &space.name, "only its rules");
+            plan.prune(vec![difference], move |site| wait(spaces::delete(site.cluster.brokers(), &space.name)));
+        }
+    }
+    Ok(())
+}
