@@ -1,4 +1,7 @@
-//! The headers that describe a dead letter (KIP-1191).
+//! The setting that names a group's queue, and the headers that describe a dead letter (KIP-1191).
+
+/// The group's setting that names its queue.
+pub const QUEUE_SETTING: &str = "errors.deadletterqueue.topic.name";
 
 const PREFIX: &str = "__dlq.errors.";
 

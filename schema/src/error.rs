@@ -23,7 +23,7 @@ pub enum Error {
 
 impl Error {
     /// The path of the field in which a payload is wrong, such as `/items/0/price`.
-    pub fn field(&self) -> Option<&str> {
+    pub(crate) fn field(&self) -> Option<&str> {
         let (Self::Payload(message) | Self::Unchecked(message)) = self else { return None };
         message.split_once(": ").map(|(path, _)| path).filter(|path| path.starts_with('/'))
     }

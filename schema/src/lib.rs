@@ -204,6 +204,15 @@ impl Schema {
         }
     }
 
+    /// The path of the field in which a payload is wrong. It quotes nothing of the payload, so a map's key is `*`.
+    pub fn place_of(&self, error: &Error) -> Option<String> {
+        let path = error.field()?;
+        Some(match &self.parsed {
+            Parsed::Json(schema) => schema.declared_part(path),
+            Parsed::Avro(_) | Parsed::Protobuf(_) => path.to_owned(),
+        })
+    }
+
     /// A payload as plain JSON: exact numbers and decimals, times in RFC 3339, bytes in base64.
     pub fn decode(&self, framed: &Framed<'_>) -> Result<Json> {
         self.decode_within(framed, Room::UNLIMITED)

@@ -28,8 +28,13 @@ fn a_link_carries_the_spaces_of_its_mirrors_and_replaces_none() {
     let list = west.says("space list", "second");
     assert!(list.contains("west") && !list.contains("idle"), "{list}");
 
+    west.run("space delete bank");
+    west.says("space list", "east");
+    west.run("space alter bank --owner mine");
+    east.run("space delete bank");
     east.run("space delete shop");
     eventually(|| Some(west.run("space list")).filter(|list| !list.contains("shop")).ok_or_else(String::new));
+    assert!(west.run("space list").contains("mine"));
     assert!(west.run("topic list").contains("bank.loans"));
 }
 

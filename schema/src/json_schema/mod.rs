@@ -187,6 +187,16 @@ impl JsonSchema {
         self.objects().flat_map(|object| object.properties.keys()).map(String::as_str).collect()
     }
 
+    /// A document's path, with `*` for each step that is no name in the schema.
+    pub(crate) fn declared_part(&self, path: &str) -> String {
+        let declares = |name: &str| {
+            self.nodes.iter().any(|node| {
+                matches!(&node.kind, Kind::Object(object) if object.properties.contains_key(name) || object.required.contains(name))
+            })
+        };
+        path.split('/').skip(1).flat_map(|step| ["/", if declares(step) { step } else { "*" }]).collect()
+    }
+
     pub(crate) fn column(&self, name: &str) -> Option<Column> {
         let parts = self.parts(*self.objects().find_map(|object| object.properties.get(name))?);
         let takes_text = parts.iter().any(|kind| match kind {

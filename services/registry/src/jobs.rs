@@ -179,7 +179,8 @@ impl Job for CheckPayloads {
             );
             let error = shelf.get(payload.schema).and_then(|schema| schema.check_within(&framed, &mut steps)).err()?;
             let why = format!("schema {}: {}", payload.key, shorten(&error.to_string(), REASON_BYTES_MAX));
-            let field = error.field().map(|field| shorten(field, REASON_BYTES_MAX).into_owned());
+            let field = shelf.get(payload.schema).ok().and_then(|schema| schema.place_of(&error));
+            let field = field.map(|field| shorten(&field, REASON_BYTES_MAX).into_owned());
             Some(Misfit { index, why, field })
         });
         invalid.take(REASONS_MAX).collect()

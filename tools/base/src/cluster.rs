@@ -143,13 +143,22 @@ impl Cluster {
             for some in asked.chunks(TOPICS_PER_REQUEST_MAX) {
                 let topics = match self.metadata(Some(some)) {
                     Ok(response) => response.topics,
-                    Err(error) => return awaited.into_iter().map(|name| (name, error.clone().into())).collect(),
+                    Err(error) => {
+                        let failure = Failure::from(error).into_late();
+                        return awaited.into_iter().map(|name| (name, failure.clone())).collect();
+                    }
                 };
                 for topic in topics {
                     if let Some(name) = &topic.name
                         && has_changed(name.as_str(), &topic)
                     {
                         awaited.remove(name.as_str());
+                        if topic.error_code == ErrorCode::TopicAuthorizationFailed.code() {
+                            let name = name.as_str();
+                            progress::note(format!(
+                                "warning: you may not describe topic `{name}`, so its change was not awaited"
+                            ));
+                        }
                     }
                 }
             }
@@ -254,6 +263,7 @@ fn not_ready(topic: &str) -> Failure {
     Failure::new(format!("the change of topic `{topic}` is made, but has not taken effect in time"))
         .with_code(ErrorCode::RequestTimedOut)
         .hint("a partition may have no leader: `thalweg cluster health` shows it")
+        .into_late()
 }
 
 fn unsupported() -> Failure {

@@ -35,6 +35,8 @@ pub struct Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Failed,
+    /// The change is made, but its effect was not seen in time.
+    Late,
     Usage,
     /// The output has said all.
     Drift,
@@ -127,6 +129,16 @@ impl Failure {
         Self { kind: Kind::Failed, ..self }
     }
 
+    /// For a change that is made, but whose effect was not seen in time.
+    #[must_use]
+    pub fn into_late(self) -> Self {
+        Self { kind: Kind::Late, ..self }
+    }
+
+    pub fn is_late(&self) -> bool {
+        self.kind == Kind::Late
+    }
+
     pub fn code(&self) -> Option<ErrorCode> {
         self.code
     }
@@ -142,7 +154,7 @@ impl Failure {
         match self.kind {
             Kind::OutputClosed => return ExitCode::SUCCESS,
             Kind::Drift => return ExitCode::from(EXIT_DRIFT),
-            Kind::Failed | Kind::Usage => {}
+            Kind::Failed | Kind::Late | Kind::Usage => {}
         }
         // Nothing is left to do when stderr is closed too.
         let _ = io::stderr().write_all(self.text(json).as_bytes());

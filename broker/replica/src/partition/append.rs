@@ -32,6 +32,8 @@ pub struct Sent<'a> {
     pub admitted: Admitted,
     /// When the batch's connection was opened, if it is transactional and its producer keeps its epoch.
     pub connected_at: Option<Instant>,
+    /// The answer to the batch, unless it is a retry of one that the log has.
+    pub refusal: Option<Box<ProduceRejection>>,
 }
 
 /// How a batch reached its partition.
@@ -49,7 +51,15 @@ pub enum Admitted {
 impl<'a> Sent<'a> {
     /// A client's batch with acks=all.
     pub const fn new(records: &'a Bytes) -> Self {
-        Self { records, acks: ACKS_ALL, guard: None, checked: None, admitted: Admitted::FromClient, connected_at: None }
+        Self {
+            records,
+            acks: ACKS_ALL,
+            guard: None,
+            checked: None,
+            admitted: Admitted::FromClient,
+            connected_at: None,
+            refusal: None,
+        }
     }
 }
 
@@ -85,7 +95,7 @@ pub enum AppendError {
 impl Partition {
     /// Validates and appends this partition's records from a Produce request.
     pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: Now) -> Produced {
-        let Sent { records, acks, guard, checked, admitted, connected_at } = sent;
+        let Sent { records, acks, guard, checked, admitted, connected_at, refusal } = sent;
         let checks = self.check_linked(records, now).and_then(|()| self.check_writable(core, acks));
         let checks = checks.and_then(|()| self.check_forked(records));
         if let Err(rejection) = checks.and_then(|()| self.check_memory(core, admitted)) {
@@ -124,6 +134,9 @@ impl Partition {
             && let Err(rejection) = self.check_delay(&valid.header, check, connected_at)
         {
             return Produced::Rejected(rejection);
+        }
+        if let Some(refusal) = refusal.filter(|_| !matches!(check, SequenceCheck::Duplicate { .. })) {
+            return Produced::Rejected(*refusal);
         }
         match check {
             SequenceCheck::Accept => {}

@@ -5,9 +5,10 @@ pub(crate) mod spaces;
 use std::time::Duration;
 
 use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::usage::{NodeUsage, UsageQuestion};
+use thalweg_cluster::question::usage::{NodeUsage, UsageQuestion, Writers};
 use thalweg_cluster::question::{Question, Reply};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
+use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, sleep, within};
@@ -54,7 +55,7 @@ pub(crate) async fn answer(core: &Core, question: UsageQuestion) -> Option<NodeU
     let handovers = core.cores().map(|id| core.on(id, async |core| core.clients.tallies.hand_over()));
     join_all(handovers).await.into_iter().collect::<Result<(), _>>().ok()?;
 
-    if !matches!(question, UsageQuestion::Accounts { .. }) {
+    if matches!(question, UsageQuestion::Totals { .. } | UsageQuestion::Activity { .. }) {
         measure(core).await?;
     }
     core.shared.usage.ask(question).await
@@ -62,8 +63,12 @@ pub(crate) async fn answer(core: &Core, question: UsageQuestion) -> Option<NodeU
 
 /// Runs on the first core.
 pub(crate) async fn run_measurements(core: Core) {
-    while measure(&core).await.is_some() {
+    loop {
         sleep(MEASURE_INTERVAL).await;
+        if core.image().level >= ClusterLevel::SAFEGUARDS && measure(&core).await.is_some() {
+            let answers = ask_all(&core, &UsageQuestion::Writers).await;
+            core.shared.usage.charge(Writers::sum(answers.of_nodes.iter()), MEASURE_INTERVAL);
+        }
     }
 }
 

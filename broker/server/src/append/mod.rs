@@ -59,6 +59,8 @@ pub struct Item {
     /// The guard under which the coordinator verified the batch, if it did.
     pub(crate) guard: Option<Guard>,
     pub(crate) checked: Option<Box<Checked>>,
+    /// See [`Sent::refusal`].
+    pub(crate) refusal: Option<Box<ProduceRejection>>,
 }
 
 /// The owner's result for an item.
@@ -156,9 +158,9 @@ fn append_slice(
     let (group, commits) =
         (items.as_slice().first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
     let mut pending = Few::with_capacity(items.len().min(SLICE_CAPACITY));
-    for Item { slot, group, records, guard, checked, connected_at, .. } in items {
+    for Item { slot, group, records, guard, checked, connected_at, refusal, .. } in items {
         let mut produced = core.with_partition(group, |partition| {
-            let sent = Sent { records: &records, acks, guard, checked, admitted, connected_at };
+            let sent = Sent { records: &records, acks, guard, checked, admitted, connected_at, refusal };
             let produced = partition.produce(&core, sent, now);
             if let Produced::Pending(..) = &produced {
                 commits.iter().for_each(|commits| partition.time_commit(commits));
@@ -219,8 +221,16 @@ async fn append_own(
     records: Bytes,
     timeout: Duration,
 ) -> Result<Appended, ProduceRejection> {
-    let item =
-        Item { slot: (0, 0), group, records, transactional: None, connected_at: None, guard: None, checked: None };
+    let item = Item {
+        slot: (0, 0),
+        group,
+        records,
+        transactional: None,
+        connected_at: None,
+        guard: None,
+        checked: None,
+        refusal: None,
+    };
     let execute = move |core| execute(core, Few::inline([item]), ACKS_ALL, timeout, Admitted::FromBroker);
     let outcome = core.on(core.owner(group), execute).await.ok().and_then(|mut part| part.outcomes.pop());
     outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)

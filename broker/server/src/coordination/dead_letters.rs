@@ -13,8 +13,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use thalweg_coordinator::share::dead_letters::{Copies, Letters, Queue, Refusal, Round, Rules, Source};
 use thalweg_coordinator::share::topic_text;
+use thalweg_messages::dead_letters::QUEUE_SETTING;
 use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL};
-use thalweg_model::metadata::{Topic, features};
+use thalweg_model::metadata::{SpaceInfo, Topic, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::{KafkaOffset, PartitionIndex, ProducerId};
@@ -48,6 +49,8 @@ enum Undelivered {
     #[error("the topic cannot be created: {}", .0.message)]
     NotCreated(Refused),
     #[error("{0}")]
+    SpaceFull(String),
+    #[error("{0}")]
     Failed(ErrorCode),
     #[error("the records cannot be read: {0}")]
     Unreadable(#[from] StorageError),
@@ -60,7 +63,7 @@ impl Core {
         if image.feature(features::SHARE_VERSION) < SINCE {
             return None;
         }
-        let name = image.group_configs.get(group)?.get("errors.deadletterqueue.topic.name")?;
+        let name = image.group_configs.get(group)?.get(QUEUE_SETTING)?;
         Some(name.trim().to_owned()).filter(|name| !name.is_empty())
     }
 
@@ -120,6 +123,9 @@ impl Core {
 
     async fn deliver_some(&self, hosted: &Rc<Hosted>, letters: &Letters) -> Result<Round, Undelivered> {
         let queue = self.dead_letter_queue(&hosted.key.group).await?;
+        if let Some(why) = self.image().spaces.of(&queue.name).and_then(SpaceInfo::why_full) {
+            return Err(Undelivered::SpaceFull(why));
+        }
         let count = i32::try_from(queue.partitions.len()).unwrap_or(i32::MAX).max(1);
         let index = PartitionIndex(hosted.key.partition % count);
         let info = queue.partition(index).ok_or(Undelivered::Failed(ErrorCode::UnknownTopicOrPartition))?;

@@ -11,12 +11,12 @@ use super::ledger::Ledger;
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Saved<L> {
+struct Saved<L> {
     version: u32,
-    pub(super) saved_ms: i64,
+    saved_ms: i64,
     /// The node stopped after this write, so nothing is missing.
-    pub(super) is_final: bool,
-    pub(super) ledger: L,
+    is_final: bool,
+    ledger: L,
 }
 
 pub(super) struct LedgerFile {
@@ -24,7 +24,6 @@ pub(super) struct LedgerFile {
 }
 
 impl LedgerFile {
-    /// In the node's first data directory.
     pub(super) fn in_dir(log_dir: &Path) -> Self {
         Self { path: log_dir.join("thalweg/accounts.json") }
     }
@@ -34,7 +33,7 @@ impl LedgerFile {
     }
 
     /// `None` if there is no file.
-    pub(super) fn load(&self) -> io::Result<Option<Saved<Ledger>>> {
+    fn load(&self) -> io::Result<Option<Saved<Ledger>>> {
         let file = match File::open(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened?,
@@ -47,7 +46,7 @@ impl LedgerFile {
     }
 
     /// Keeps an unreadable file for its operator.
-    pub(super) fn set_aside(&self) -> io::Result<()> {
+    fn set_aside(&self) -> io::Result<()> {
         fs::rename(&self.path, self.path.with_extension("unreadable"))
     }
 
@@ -60,6 +59,34 @@ impl LedgerFile {
         self.path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())?;
         Ok(size_bytes)
     }
+}
+
+/// The newest ledger in any of the data directories, because their order can change.
+pub(super) fn load(log_dirs: &[PathBuf], node_id: i32, now_ms: i64) -> Ledger {
+    let mut found = Vec::new();
+    let mut has_lost = false;
+    for file in log_dirs.iter().map(|dir| LedgerFile::in_dir(dir)) {
+        match file.load() {
+            Ok(saved) => found.extend(saved),
+            Err(error) => {
+                tracing::error!(path = %file.path().display(), %error, "cannot read the accounts; they are set aside");
+                let _ = file.set_aside();
+                has_lost = true;
+            }
+        }
+    }
+
+    let mut ledger = Ledger::default();
+    if let Some(saved) = found.into_iter().max_by_key(|saved| saved.saved_ms) {
+        ledger = saved.ledger;
+        if !saved.is_final {
+            ledger.note_gap(saved.saved_ms, now_ms, format!("node {node_id} did not stop cleanly"));
+        }
+    }
+    if has_lost {
+        ledger.note_loss(format!("node {node_id} could not read its accounts"), now_ms);
+    }
+    ledger
 }
 
 fn write(path: &Path, saved: &Saved<&Ledger>) -> io::Result<u64> {

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use futures::channel::oneshot;
 use thalweg_cluster::LocalNode;
-use thalweg_cluster::question::usage::{NodeUsage, UsageQuestion};
+use thalweg_cluster::question::usage::{NodeUsage, UsageQuestion, Writers};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_raft_types::GroupId;
 
-use super::file::LedgerFile;
+use super::file::{LedgerFile, load};
 use super::ledger::{Ledger, Unsaved};
 use super::tallies::Tally;
 
@@ -30,6 +30,7 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(5);
 enum Message {
     Tallies(Vec<Tally>),
     Sizes(Vec<(GroupId, u64)>),
+    Charge(Writers, Duration),
     Question(UsageQuestion, oneshot::Sender<NodeUsage>),
     Stop,
 }
@@ -65,6 +66,11 @@ impl Inbox {
     /// Passes on the sizes of all partitions that this node leads. The next measurement makes up for a dropped one.
     pub(crate) fn add_sizes(&self, sizes: Vec<(GroupId, u64)>) {
         let _ = self.sender.try_send(Message::Sizes(sizes));
+    }
+
+    /// Charges the writers of all nodes for the last sizes.
+    pub(crate) fn charge(&self, writers: Writers, span: Duration) {
+        let _ = self.sender.try_send(Message::Charge(writers, span));
     }
 
     /// `None` if the keeper does not keep up, or has stopped.
@@ -124,25 +130,7 @@ impl Keeper {
 impl Books {
     fn open(node: Arc<LocalNode>) -> Self {
         let file = LedgerFile::in_dir(&node.config.log_dirs.first().cloned().unwrap_or_default());
-        let node_id = node.config.node_id;
-        let now_ms = node.clock.date().0;
-
-        let mut ledger = Ledger::default();
-        match file.load() {
-            Ok(None) => {}
-            Ok(Some(saved)) => {
-                ledger = saved.ledger;
-                if !saved.is_final {
-                    ledger.note_gap(saved.saved_ms, now_ms, format!("node {node_id} did not stop cleanly"));
-                }
-            }
-            Err(error) => {
-                let path = file.path().display();
-                tracing::error!(%path, %error, "cannot read the accounts; this node starts them anew");
-                let _ = file.set_aside();
-                ledger.note_loss(format!("node {node_id} could not read its accounts"), now_ms);
-            }
-        }
+        let ledger = load(&node.config.log_dirs, node.config.node_id.0, node.clock.date().0);
 
         let image = Arc::default();
         Self {
@@ -181,8 +169,9 @@ impl Books {
 
             match message {
                 Some(Message::Tallies(tallies)) => self.ledger.add(tallies, &[&image, &self.image, &older], now_ms),
-                Some(Message::Sizes(sizes)) => self.ledger.add_sizes(&sizes, &image, now_ms),
-                Some(Message::Question(question, sender)) => drop(sender.send(self.ledger.answer(&question, &image))),
+                Some(Message::Sizes(sizes)) => self.ledger.set_sizes(&sizes, &image),
+                Some(Message::Charge(writers, span)) => self.ledger.charge(&writers, span, &image, now_ms),
+                Some(Message::Question(question, sender)) => drop(sender.send(self.ledger.answer(&question))),
                 Some(Message::Stop) => return self.save(now_ms, true),
                 None => {}
             }

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use thalweg_cluster::question::usage::UsageQuestion;
+use thalweg_cluster::question::usage::{UsageQuestion, Writers};
 use thalweg_messages::space::Space;
 use thalweg_messages::usage::DAY_MS;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, SpaceChange};
 use thalweg_raft_types::GroupId;
 use uuid::Uuid;
 
-use super::file::LedgerFile;
+use super::file::{LedgerFile, load};
 use super::ledger::Ledger;
 use super::tallies::Tally;
 use crate::metrics::ClientName;
@@ -49,14 +50,35 @@ fn a_period_has_its_days_and_a_topics_size_is_divided_among_its_writers() {
     let (mut ledger, image) = (Ledger::default(), image());
     ledger.add(vec![written("ann", 100)], &[&image], NOON_MS - DAY_MS);
     ledger.add(vec![written("ann", 200), written("bob", 100)], &[&image], NOON_MS);
-    ledger.add_sizes(&[(GROUP, 1_001)], &image, NOON_MS);
-    ledger.add_sizes(&[(GROUP, 1_001)], &image, NOON_MS + 900_000);
 
-    let today = ledger.answer(&UsageQuestion::Totals { since_ms: NOON_MS, until_ms: NOON_MS + 1 }, &image).totals;
-    let row = |at: usize| (&*today[at].space, &*today[at].user, today[at].volume.written_bytes, today[at].stored_bytes);
-    assert_eq!([row(0), row(1)], [("shop", "ann", 200, 750), ("shop", "bob", 100, 251)]);
-    assert_eq!(today[0].volume.stored_byte_hours.to_string(), "187.5");
-    assert_eq!(ledger.answer(&ALL_DAYS, &image).totals[0].volume.written_bytes, 300);
+    // Another node leads the partition by now.
+    let writers = Writers::sum([ledger.answer(&UsageQuestion::Writers)].iter());
+    assert_eq!(writers.shares(TOPIC, 1_001), [("ann", 750), ("bob", 251)]);
+    let mut leader = Ledger::default();
+    leader.follow(&image, NOON_MS);
+    leader.set_sizes(&[(GROUP, 1_001)], &image);
+    leader.charge(&writers, Duration::from_mins(15), &image, NOON_MS);
+    assert_eq!(leader.answer(&ALL_DAYS).totals[0].volume.stored_byte_hours.to_string(), "187.5");
+
+    let today = ledger.answer(&UsageQuestion::Totals { since_ms: NOON_MS, until_ms: NOON_MS + 1 }).totals;
+    let row = |at: usize| (&*today[at].space, &*today[at].user, today[at].volume.written_bytes);
+    assert_eq!([row(0), row(1)], [("shop", "ann", 200), ("shop", "bob", 100)]);
+    assert_eq!(ledger.answer(&ALL_DAYS).totals[0].volume.written_bytes, 300);
+}
+
+#[test]
+fn the_file_is_found_behind_a_new_drive_and_a_crash_is_named() {
+    let mut ledger = Ledger::default();
+    ledger.add(vec![written("ann", 5)], &[&image()], NOON_MS);
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("thalweg")).unwrap();
+    LedgerFile::in_dir(dir.path()).save(&ledger, NOON_MS, false).unwrap();
+
+    let ledger = load(&[dir.path().join("new"), dir.path().to_owned()], 1, NOON_MS + 9);
+    let answer = ledger.answer(&UsageQuestion::Activity { since_ms: NOON_MS });
+    assert_eq!(answer.activity[&TOPIC].last_use_ms, Some(NOON_MS));
+    assert!(answer.gaps[0].contains("node 1 did not stop cleanly"));
+    assert!(ledger.answer(&UsageQuestion::Activity { since_ms: NOON_MS + 9 }).gaps.is_empty());
 }
 
 #[test]
@@ -67,12 +89,12 @@ fn the_budget_drops_old_accounts_and_keeps_the_sums() {
         ledger.keep_within(100_000, NOON_MS + number);
     }
 
-    let answer = ledger.answer(&UsageQuestion::Accounts { topics: vec![TOPIC], user: None }, &image);
+    let answer = ledger.answer(&UsageQuestion::Accounts { topics: vec![TOPIC], user: None, since_ms: 0 });
     assert!((50..200).contains(&answer.accounts.len()), "{}", answer.accounts.len());
     assert!(answer.accounts.iter().any(|(_, user, _)| user == "user-1999"));
     assert!(answer.gaps[0].contains("for lack of memory"));
 
-    let totals = ledger.answer(&ALL_DAYS, &image).totals;
+    let totals = ledger.answer(&ALL_DAYS).totals;
     assert!(totals.len() < 500, "{}", totals.len());
     assert_eq!(totals.iter().map(|total| total.volume.written_bytes).sum::<u64>(), 2_000);
 }
@@ -88,17 +110,17 @@ fn a_node_that_returns_without_its_data_is_a_loss_also_after_a_restart() {
     std::fs::create_dir(dir.path().join("thalweg")).unwrap();
     let file = LedgerFile::in_dir(dir.path());
     file.save(&ledger, NOON_MS, true).unwrap();
-    let mut ledger = file.load().unwrap().unwrap().ledger;
+    let mut ledger = load(&[dir.path().to_owned()], 1, NOON_MS);
 
     register(&mut image, 2, 2);
     ledger.follow(&image, NOON_MS + 7);
-    let answer = ledger.answer(&UsageQuestion::Activity, &image);
+    let answer = ledger.answer(&UsageQuestion::Activity { since_ms: 0 });
     assert_eq!(answer.last_loss_ms, Some(NOON_MS + 7));
     assert_eq!(
         (answer.activity[&TOPIC].first_seen_ms, answer.activity[&TOPIC].last_use_ms),
         (NOON_MS, Some(NOON_MS + 1))
     );
-    assert!(ledger.answer(&ALL_DAYS, &image).gaps[0].contains("node 2 has left the cluster or lost its data"));
+    assert!(ledger.answer(&ALL_DAYS).gaps[0].contains("node 2 has left the cluster or lost its data"));
 }
 
 #[test]
@@ -116,8 +138,8 @@ fn the_first_version_of_the_file_opens() {
     let file = LedgerFile::in_dir(dir.path());
     std::fs::write(file.path(), stored).unwrap();
 
-    let ledger = file.load().unwrap().unwrap().ledger;
-    let accounts = ledger.answer(&UsageQuestion::Accounts { topics: vec![TOPIC], user: None }, &image()).accounts;
+    let ledger = load(&[dir.path().to_owned()], 1, 10);
+    let accounts = ledger.answer(&UsageQuestion::Accounts { topics: vec![TOPIC], user: None, since_ms: 0 }).accounts;
     assert_eq!((accounts[0].2.read_bytes, &accounts[0].2.producer_ids), (4, &vec![7]));
-    assert_eq!(ledger.answer(&ALL_DAYS, &image()).totals[0].volume.written_bytes, 3);
+    assert_eq!(ledger.answer(&ALL_DAYS).totals[0].volume.written_bytes, 3);
 }

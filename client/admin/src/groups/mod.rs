@@ -98,7 +98,14 @@ impl ListRequest for DeleteGroupsRequest {
     fn answers(response: DeleteGroupsResponse, _: &[&str]) -> Vec<(String, thalweg_client::Result<()>)> {
         let answers = response.results.iter().map(|result| {
             let group = result.group_id.as_str();
-            (group.to_owned(), check(&format!("cannot delete group `{group}`"), result.error_code))
+            (
+                group.to_owned(),
+                thalweg_client::check_with_message(
+                    &format!("cannot delete group `{group}`"),
+                    result.error_code,
+                    result.error_message.as_deref(),
+                ),
+            )
         });
         answers.collect()
     }

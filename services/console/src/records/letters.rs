@@ -5,14 +5,17 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use thalweg_admin::groups::retry::{Choice, Letter, Origin, Queue, Receipt, State, memory_of};
+use thalweg_admin::groups::retry::{self, Choice, Letter, Origin, Queue, Receipt, State, memory_of};
 use thalweg_messages::dead_letters::is_description;
+use thalweg_messages::loss::{ACCEPT_OPTION, LossKind};
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::ErrorCode;
 use thalweg_text::files::Record;
 use thalweg_text::files::intake::{Placement, Timestamps};
 use thalweg_text::filter::Filter;
 
 use super::lens::{Fate, Seen};
+use super::masks::Masks;
 use super::query::{Query, Start};
 use super::search::Search;
 use super::sift::View;
@@ -227,12 +230,14 @@ async fn plan(visit: &Visit) -> Result<Plan<'_>> {
         }
     }
 
+    let losses = retry::losses(&mut visit.console.figures.client(), chosen.by_topic.keys().map(String::as_str)).await?;
     let command = Command::new("group retry")
         .operand(group)
         .option("--letter", form.list("letters")?)
         .option("--filter", form.get("filter"))
         .flag("--again", form.get("again").is_some())
         .flag("--keep-partition", form.get("keep-partition").is_some())
+        .option(ACCEPT_OPTION, (!losses.is_empty()).then_some(LossKind::RemovedRecords))
         .flag("--execute", true);
     let targets = format::some(chosen.by_topic.keys().map(|topic| format!("`{topic}`")));
     let effects = [
@@ -247,7 +252,7 @@ async fn plan(visit: &Visit) -> Result<Plan<'_>> {
         let _place = place;
         send(visit, queue, chosen).await
     };
-    Ok(Plan::new(command, apply).effects(effects.into_iter().flatten()))
+    Ok(Plan::new(command, apply).effects(effects.into_iter().flatten()).losses(losses))
 }
 
 async fn choose(visit: &Visit, queue: &mut Queue) -> Result<Chosen> {
@@ -293,6 +298,14 @@ async fn choose(visit: &Visit, queue: &mut Queue) -> Result<Chosen> {
     Ok(chosen)
 }
 
+/// The broker's reason against a record quotes its fields.
+fn without_masked(visit: &Visit, queue: &Queue, problem: Problem) -> Problem {
+    if problem.code != Some(ErrorCode::InvalidRecord) || Masks::of(visit, &queue.topic.name).is_empty() {
+        return problem;
+    }
+    Problem { message: "A letter is invalid for its topic, whose tab Users has the reason.".to_owned(), ..problem }
+}
+
 async fn send(visit: &Visit, mut queue: Queue, chosen: Chosen) -> Result<Done> {
     let mut client = visit.client();
     let all: Vec<Receipt> = chosen.by_topic.values().flatten().map(|(_, receipt)| receipt.clone()).collect();
@@ -304,7 +317,7 @@ async fn send(visit: &Visit, mut queue: Queue, chosen: Chosen) -> Result<Done> {
         let (records, receipts): (Vec<Record>, Vec<Receipt>) = letters.into_iter().unzip();
         match Writer::new(visit, &topic).write(&records).await {
             Ok(_) => written.extend(receipts),
-            Err(problem) => outcome = outcome.and(Err(problem)),
+            Err(problem) => outcome = outcome.and(Err(without_masked(visit, &queue, problem))),
         }
     }
 

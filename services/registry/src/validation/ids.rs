@@ -25,6 +25,9 @@ pub(super) enum Objection {
     /// By the part of the topic that this node has read.
     #[error("{0}")]
     Unregistered(String),
+    /// Likewise. The id can be the first bytes of a record that has none.
+    #[error("the registry has no schema with {0}")]
+    Unknown(SchemaKey),
     #[error("{0}")]
     Undecided(#[from] Failure),
     #[error("a reactor cannot wait for a decoder")]
@@ -187,7 +190,7 @@ impl Finder<'_> {
             of_guid.filter(|(context, _)| context.is_in_default_context()).map(|(_, id)| id).chain(id)
         };
         let Some((owner, version)) = ids().find_map(|id| state.owner_of_id(&default, id)) else {
-            return Err(Objection::Unregistered(format!("the registry has no schema with {key}")));
+            return Err(Objection::Unknown(key));
         };
 
         let record_name = || self.record_name(owner, &version.definition, framed);

@@ -114,8 +114,9 @@ impl Service {
                 Err((side, objection)) => faults.push(Fault {
                     record: index,
                     why: format!("the {side}: {objection}"),
-                    summary: None,
-                    may_heal: matches!(objection, Objection::Unregistered(_)),
+                    summary: matches!(objection, Objection::Unknown(_))
+                        .then(|| format!("the {side}: the registry has no schema with its id")),
+                    may_heal: matches!(objection, Objection::Unregistered(_) | Objection::Unknown(_)),
                 }),
             }
             if payloads.is_full() {

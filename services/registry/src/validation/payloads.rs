@@ -112,6 +112,19 @@ mod tests {
     }
 
     #[test]
+    fn a_summary_quotes_no_key_of_a_map() {
+        let decoders = Pool::in_this_process();
+        let text = r#"{"properties":{"balances":{"additionalProperties":{"type":"number"}}}}"#;
+        let source = Source { serial: Serial::next(), format: Format::Json, text: text.into(), imports: vec![] };
+        let framed = Framed::of(b"\0\0\0\0\x01{\"balances\":{\"alice\":\"much\"}}", None).unwrap();
+
+        let mut payloads = Payloads::new(&decoders, false);
+        payloads.add(0, Side::Value, &framed, &Expected { source, is_own: true });
+        let summary = payloads.check().unwrap().pop().unwrap().summary.unwrap();
+        assert_eq!(summary, "the value: /balances/* does not fit schema id 1");
+    }
+
+    #[test]
     fn with_acls_a_reason_quotes_only_the_topics_own_schema() {
         let decoders = Pool::in_this_process();
         let text = r#"{"type":"record","name":"R","fields":[{"name":"bonus","type":"int"}]}"#;

@@ -79,9 +79,10 @@ impl PartitionLog {
         }
     }
 
-    /// The size of one copy of the log: its batches on the drive, and those that only the remote store has.
+    /// The size of one copy of the committed records, on the drive or only in the remote store. A trimmed segment
+    /// counts by its share of the offsets.
     pub fn stored_bytes(&self) -> u64 {
-        self.size_bytes() + self.remote_only().map(|extent| self.retained_bytes(&extent)).sum::<u64>()
+        self.bytes_from(self.log_start) + self.remote_only().map(|extent| self.retained_bytes(&extent)).sum::<u64>()
     }
 
     /// The remote segment or page that holds `offset`, or the first one after it, if the drive lacks that offset.

@@ -18,7 +18,9 @@ use ureq::http::Method;
 
 pub use self::address::{Address, URL, check_urls};
 pub use self::http::{Error, Optional, agent};
-pub use self::model::{Config, Definition, Reference, Selector, Version, context_of, context_prefix, qualified};
+pub use self::model::{
+    Config, Definition, Reference, Selector, Version, context_of, context_prefix, qualified, without_context,
+};
 pub use self::references::Imports;
 use crate::client::Overrides;
 use crate::failure::Failure;

@@ -191,6 +191,10 @@ pub fn context_of(subject: &str) -> &str {
     name.and_then(|(name, _)| subject.get(..name.len() + ":.:".len())).unwrap_or_default()
 }
 
+pub fn without_context(subject: &str) -> &str {
+    subject.split_at(context_of(subject).len()).1
+}
+
 /// The prefix of a context that is named `test`, `.test` or `:.test:`.
 pub fn context_prefix(name: &str) -> Result<String, &'static str> {
     let name = name.trim_matches(':');

@@ -52,9 +52,9 @@ impl Site {
         Ok(self.scope.insert(space))
     }
 
-    /// Whether a topic, a group or a subject of this name belongs to the site.
+    /// Whether a topic or a subject of this name belongs to the site. A subject's context does not matter.
     pub(super) fn has(&self, name: &str) -> bool {
-        self.scope.as_ref().is_none_or(|space| space.contains(name))
+        self.scope.as_ref().is_none_or(|space| space.contains(registry::without_context(name)))
     }
 
     pub(super) fn spaces(&mut self) -> Result<Vec<Space>> {

@@ -4,10 +4,12 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
+use thalweg_admin::Error;
 use thalweg_admin::groups::Listed;
 use thalweg_admin::groups::reset::{self, Change, Goal, Members, Plan, Target, Targets};
 use thalweg_admin::scope::{self, Scope};
 use thalweg_client::block_on;
+use thalweg_protocol::ErrorCode;
 
 use super::find;
 use super::reset_file::{self, Row};
@@ -113,24 +115,51 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 fn commit(cluster: &mut Cluster, plans: Vec<Plan>) -> (Vec<Change>, Option<Failure>) {
     let outcomes = block_on(reset::commit(cluster.brokers(), &plans));
     let mut changes = Vec::new();
+    let mut doubtful = Vec::new();
     let mut failure = None;
     for (plan, outcome) in plans.into_iter().zip(outcomes) {
-        match outcome {
-            Ok(()) => changes.extend(plan.changes),
-            Err(error) => {
-                if let thalweg_admin::Error::PartlyReset { done, .. } = &error {
-                    changes.extend(done.iter().cloned());
-                }
-                failure = failure.or(Some(Failure::from(error)));
-            }
+        let Err(error) = outcome else {
+            changes.extend(plan.changes);
+            continue;
+        };
+
+        let (done, others): (Vec<Change>, Vec<Change>) =
+            plan.changes.into_iter().partition(|change| is_done(change, &error));
+        changes.extend(done);
+        if !is_refusal(&error) {
+            doubtful.extend(others);
         }
+        failure = failure.or(Some(Failure::from(error)));
     }
 
     if !changes.is_empty() {
-        failure =
-            failure.map(|failure| failure.also("the partitions in the output are reset, so repeat only the others"));
+        failure = failure.map(|failure| failure.also("the partitions in the output are reset"));
+    }
+    if !doubtful.is_empty() {
+        progress::note(format!(
+            "these offsets may have been committed, or may still be:\n{}",
+            csv(&Reset { executed: false, offsets: doubtful }, true)
+        ));
+        let advice =
+            "to repeat the reset, give the offsets above to --from-file; another --shift-by could move them twice";
+        failure = failure.map(|failure| failure.and_hint(advice));
     }
     (changes, failure)
+}
+
+fn is_done(change: &Change, error: &Error) -> bool {
+    let Error::PartlyReset { done, .. } = error else { return false };
+    done.iter().any(|done| done.partition == change.partition && done.topic == change.topic)
+}
+
+/// Whether the commit has certainly had no effect. One that has timed out can still succeed.
+fn is_refusal(error: &Error) -> bool {
+    match error {
+        Error::Client(error) | Error::PartlyReset { error, .. } => {
+            error.code().is_some_and(|code| !code.is_retriable() && code != ErrorCode::UnknownServerError)
+        }
+        _ => true,
+    }
 }
 
 /// A group that the list has missed would count as new, and lose its positions.

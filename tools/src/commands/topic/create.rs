@@ -72,13 +72,27 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     // A topic that exists may be one whose leaders an earlier run has waited for in vain.
     let present = created.topics.iter().filter(|_| !arguments.validate_only);
     let names: Vec<&str> = present.map(|topic| topic.name.as_str()).collect();
-    let awaited = cluster.await_topics(&names, |_, topic| is_ready(topic, ..));
+    let late = cluster.await_each_topic(&names, |_, topic| is_ready(topic, ..));
+    let awaited = late.into_iter().next().map_or(Ok(()), |(name, failure)| Err(created.explain(name, failure)));
     let given = arguments.config.iter().map(|(key, _)| key.as_str());
     let failed = failed.map(|failure| keys::with_suggestion(failure, &mut cluster, given));
     if !created.topics.is_empty() {
         global.output().emit(&created, text_of)?;
     }
     failed.map_or(awaited, Err)
+}
+
+impl Created {
+    fn explain(&self, name: &str, late: Failure) -> Failure {
+        if self.topics.iter().any(|topic| topic.name == name && topic.created)
+            || late.code() != Some(ErrorCode::RequestTimedOut)
+        {
+            return late;
+        }
+        Failure::new(format!("topic `{name}` exists, but has a partition without a leader"))
+            .with_code(ErrorCode::LeaderNotAvailable)
+            .hint("`thalweg cluster health` shows it")
+    }
 }
 
 fn creatable(name: &str, arguments: &Arguments) -> CreatableTopic {

@@ -76,7 +76,27 @@ fn chosen_letters_go_to_their_keys_partitions_once() {
 
     operator.run("group retry work --letter 0:0-1 --again --keep-partition --execute").ok();
     assert_eq!(retried(&operator).len(), 6);
-    assert_says(operator.run("group retry work --letter 0:9 --execute").failed(), &["no such letter"]);
+    assert_says(
+        operator.run("group retry work --letter 0:1 --letter 0:9 --execute").failed(),
+        &["no such letter", "0:9"],
+    );
+}
+
+#[test]
+fn a_refused_letter_is_named_and_holds_up_no_other() {
+    let (_broker, operator) = with_letters();
+    let headers =
+        "-H __dlq.errors.group=work -H __dlq.errors.partition=0 -H __dlq.errors.offset=0 -H __dlq.errors.topic=jobs";
+    operator.run(&format!("produce dlq.work without-key {headers}")).ok();
+    operator.run(&format!("produce dlq.work -k k0 last {headers}")).ok();
+    operator.run("topic alter jobs --set cleanup.policy=compact").ok();
+
+    assert_says(operator.run("group retry work --execute").failed(), &["compacted", "--accept removed-records"]);
+    for sent in ["5 letters were sent", "0 letters were sent"] {
+        let outcome = operator.run("group retry work --keep-partition --accept removed-records --execute");
+        assert_says(outcome.failed(), &["letter 0:4", sent]);
+    }
+    assert_eq!(operator.run("consume jobs -e -p 0 --from 4").ok(), "v0\nv1\nv2\nv3\nlast\n");
 }
 
 #[test]

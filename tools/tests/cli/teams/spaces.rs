@@ -54,10 +54,15 @@ fn protection_refuses_deletions_until_it_is_lifted() {
     site.run("space create shop --protect").ok();
 
     let deletions = ["topic delete shop.orders", "group delete shop.billing", "schema delete shop.orders-value"];
-    for line in deletions.into_iter().chain(["space delete shop", "topic delete single"]) {
+    let evasions = ["group delete-offsets shop.billing --topic shop.orders", "space alter shop --prefix other."];
+    for line in deletions.into_iter().chain(evasions).chain(["space delete shop", "topic delete single"]) {
         assert!(site.run(line).code == Some(1), "{line}");
     }
     assert_says(site.run(deletions[0]).failed(), &["Space `shop` protects topic `shop.orders`"]);
+    assert_says(site.run(deletions[1]).failed(), &["Space `shop` protects group `shop.billing`"]);
+    for file in ["topics: {}", "topics: {single: {config: {}}}", "{space: shop, topics: {}}"] {
+        assert_eq!(site.pipe(file, "apply - --prune").ok(), "nothing to change\n", "{file}");
+    }
 
     site.run("space alter shop --unprotect").ok();
     for line in deletions.into_iter().chain(["space delete shop"]) {
@@ -126,6 +131,17 @@ fn a_tenants_file_changes_and_prunes_only_in_its_space() {
         assert_eq!(operator.pipe(file, &format!("apply - --prune --profile {profile}")).ok(), "nothing to change\n");
     }
     assert_says(&operator.run("export --only topics,groups").ok(), &["orders:", "payments:", "theirs:"]);
+
+    // Neither a changed default nor the operators' file takes anything from the team.
+    operator.run("space alter shop --default retention.ms=1000").ok();
+    assert_eq!(operator.pipe(file, "apply - --prune --profile shop").ok(), "nothing to change\n");
+    let of_operators = "{spaces: {hidden: {}}, topics: {orders: {}, payments: {}}}";
+    assert_eq!(operator.pipe(of_operators, "apply - --prune").ok(), "nothing to change\n");
+    operator.run("topic alter shop.new --unset retention.ms --profile shop").ok();
+    assert!(!operator.run("topic describe shop.new").ok().contains("retention.ms"));
+
+    let queue = "config set group shop.work errors.deadletterqueue.topic.name=dlq.bank --profile shop";
+    assert_says(operator.run(queue).failed(), &["needs the right to write to it"]);
 
     let exported = operator.run("export --space shop --profile shop").ok();
     assert!(exported.starts_with("space: shop\n") && !exported.contains("orders"), "{exported}");

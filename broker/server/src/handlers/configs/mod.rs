@@ -11,9 +11,9 @@ pub(crate) mod k74_list_config_resources;
 use std::sync::Arc;
 use std::time::Instant;
 
-use thalweg_messages::space::Space;
+use thalweg_messages::dead_letters::QUEUE_SETTING;
 use thalweg_messages::topics::{MIRROR_ORIGIN, RETENTION_PAUSED};
-use thalweg_model::config::alter::{self, AlterOp, Alteration, BrokerTarget, Change};
+use thalweg_model::config::alter::{self, Alteration, BrokerTarget, Change};
 use thalweg_model::config::describe::{self, Described, Wanted};
 use thalweg_model::config::loggers::{LevelChanges, alter_loggers, kafka_name};
 use thalweg_model::config::{Overrides, client_metrics, group};
@@ -57,31 +57,6 @@ pub enum Wish {
     Alter(Vec<Alteration>),
     /// AlterConfigs: the complete set of dynamic settings.
     Replace(Vec<(String, Option<String>)>),
-}
-
-impl Wish {
-    /// In a space, a setting that loses its own value takes the space's default.
-    fn with_defaults_of(self, space: &Space) -> Self {
-        match self {
-            Self::Alter(mut alterations) => {
-                for alteration in alterations.iter_mut().filter(|alteration| alteration.op == AlterOp::Delete) {
-                    if let Some((_, text)) = space.default_settings().find(|(key, _)| **key == alteration.name) {
-                        alteration.op = AlterOp::Set;
-                        alteration.value = Some(text.clone());
-                    }
-                }
-                Self::Alter(alterations)
-            }
-            Self::Replace(mut entries) => {
-                for (key, text) in space.default_settings() {
-                    if entries.iter().all(|(name, _)| name != key) {
-                        entries.push((key.clone(), Some(text.clone())));
-                    }
-                }
-                Self::Replace(entries)
-            }
-        }
-    }
 }
 
 /// Authorizes the operation `needed` and resolves the resource.
@@ -185,10 +160,15 @@ fn plan(view: &View, resource: &Resource, wish: Wish, mode: Mode) -> Result<Opti
         }
         Resource::Group(name) => {
             let current = of_group(view, name);
-            match wish {
+            let change = match wish {
                 Wish::Alter(alterations) => group::alter_group(&current, &alterations, &config.layers)?,
                 Wish::Replace(entries) => group::replace_group(&current, &entries, &config.layers)?,
+            };
+            if let Some(queue) = change.set.get(QUEUE_SETTING).filter(|queue| current.get(QUEUE_SETTING) != Some(queue))
+            {
+                check_queue(view, queue.trim())?;
             }
+            change
         }
         Resource::ClientMetrics(name) => {
             let current = subscription(view, name);
@@ -214,6 +194,27 @@ fn plan(view: &View, resource: &Resource, wish: Wish, mode: Mode) -> Result<Opti
     }
     let command = command(resource, config.node_id.0, change);
     Ok(Some(if has_conditions { view.image.if_unchanged(command) } else { command }))
+}
+
+/// The broker writes a group's dead letters, and may create their queue. It does so for whoever has named it.
+fn check_queue(view: &View, queue: &str) -> Result<(), Refused> {
+    let may = |operation| view.is_allowed(operation, ResourceType::Topic, queue);
+    let is_created = view.config.share.creates_dead_letter_queues && view.image.topic(queue).is_none();
+    let needed = match () {
+        () if queue.is_empty() => return Ok(()),
+        () if is_created && !may(Operation::Create) && !view.is_allowed_to_cluster(Operation::Create) => {
+            Operation::Create
+        }
+        () if may(Operation::AlterConfigs) => return Ok(()),
+        () => Operation::Write,
+    };
+    view.check_topic(needed, queue).map_err(|code| {
+        let message = format!(
+            "Naming `{}` as a dead-letter queue needs the right to write to it, or to create it if it is missing.",
+            Quoted(queue)
+        );
+        Refused::new(code, message)
+    })
 }
 
 fn change_loggers(view: &View, wish: Wish, validate_only: bool) -> Result<(), Refused> {
@@ -253,10 +254,6 @@ fn topic_change(view: &View, topic: &Topic, wish: Wish) -> Result<Change, Refuse
     let config = &view.config;
     let current = topic.configs_with_marks();
     let rules = TopicRules::of(&view.image, &topic.name, &config.layers);
-    let wish = match &rules {
-        Some(rules) => wish.with_defaults_of(rules.space),
-        None => wish,
-    };
     let change = match wish {
         Wish::Alter(alterations) => alter::alter_topic(&current, &alterations, &config.layers)?,
         Wish::Replace(entries) => alter::replace_topic(&current, &entries, &config.layers)?,

@@ -45,6 +45,9 @@ async fn delete(context: &Context, mut request: OffsetDeleteRequest, is_later: b
     if let Err(code) = context.check_group(Operation::Delete, &group) {
         return OffsetDeleteResponse::default().with_error_code(code.code());
     }
+    if image.spaces.check_deletion("group", &group).is_err() {
+        return OffsetDeleteResponse::default().with_error_code(ErrorCode::PolicyViolation.code());
+    }
     let refused = take_refused(context, &mut request);
     // A group ends with its last offset, which an earlier piece may have deleted.
     let if_ended: Option<Vec<_>> = is_later.then(|| request.topics.iter().map(|topic| answer(topic, 0)).collect());

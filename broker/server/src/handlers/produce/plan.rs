@@ -9,6 +9,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use thalweg_protocol::messages::{ProduceResponse, TopicName, TransactionalId};
+use thalweg_protocol::records::ProduceRejection;
 use thalweg_protocol::records::check_produce_version;
 use thalweg_protocol::request::{ProduceBody, ProducePartition};
 use thalweg_protocol::{Few, StrBytes};
@@ -78,7 +79,6 @@ impl Plan {
                 &ErrorCode::TopicAuthorizationFailed.into(),
             );
         }
-        let why_full = why_full.map(|why| Refused::new(ErrorCode::PolicyViolation, why));
 
         for partition in partitions {
             let slot = (topic_slot, results.partition_responses.len());
@@ -89,10 +89,6 @@ impl Plan {
             let transactional = records.as_ref().and_then(|records| transactional::beginning(context.version, records));
             self.is_transactional |= transactional.is_some();
             match (info, records) {
-                (Ok(info), Some(_)) if let Some(refused) = &why_full => {
-                    account_refusal(context, Some(info), refused);
-                    refused.clone().write(&mut result.error_code, &mut result.error_message);
-                }
                 (Ok(_), Some(records)) if refuse_codec(context.version, &records, &mut result) => {}
                 (Ok(info), Some(records)) => {
                     if let Ok(topic) = topic {
@@ -115,6 +111,9 @@ impl Plan {
                         records,
                         guard: None,
                         checked: None,
+                        refusal: why_full
+                            .clone()
+                            .map(|why| Box::new(ProduceRejection::new(ErrorCode::PolicyViolation, why))),
                     };
                     let owner = context.core.owner(info.group);
                     match items_of(&mut self.items, owner) {

@@ -23,11 +23,14 @@ pub(crate) async fn handle(
     context: Context,
     request: DeleteShareGroupOffsetsRequest,
 ) -> DeleteShareGroupOffsetsResponse {
-    let response = DeleteShareGroupOffsetsResponse::default();
-    if let Err(code) = check(&context, Operation::Delete, &request.group_id.0).await {
+    let mut response = DeleteShareGroupOffsetsResponse::default();
+    let checked =
+        check(&context, Operation::Delete, &request.group_id.0).await.map_err(|code| Refused::new(code, code.name()));
+    let unprotected = || Ok(context.core.image().spaces.check_deletion("group", &request.group_id.0)?);
+    if let Err(refused) = checked.and_then(|()| unprotected()) {
         context.discard(request).await;
-        let message = StrBytes::from_static_str(code.name());
-        return response.with_error_code(code.code()).with_error_message(Some(message));
+        refused.write(&mut response.error_code, &mut response.error_message);
+        return response;
     }
     let group = &request.group_id.0;
     let stored = share::stored_partitions(&context, group).await;

@@ -141,6 +141,12 @@ fn plan(view: &View, space: Space, previous: Option<&Space>) -> Result<(Command,
         _ => return Err(changed_meanwhile(&space.name)),
     }
     image.spaces.check_room_for(&space)?;
+    if previous.is_some_and(|previous| previous.is_protected && space.is_protected && !space.contains(&previous.prefix))
+    {
+        let message =
+            format!("Space `{}` is protected, and its present names would not be with this prefix.", space.name);
+        return Err(Refused::new(ErrorCode::PolicyViolation, message));
+    }
 
     let partitions = image.topics_in(&space).map(|topic| topic.partitions.len() as u64).sum();
     let command = Command::ChangeSpace { change: SpaceChange::Set { space: Box::new(space.clone()) } };

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_cluster::question::usage::{Activity, UsageQuestion};
+use thalweg_cluster::question::usage::{Activity, UsageQuestion, Writers};
 use thalweg_messages::usage::{
-    Account, TOPICS_PER_REQUEST_MAX, TopicAccount, Total, UnusedTopic, UsageReply, UsageRequest,
+    Account, DAY_MS, TOPICS_PER_REQUEST_MAX, TopicAccount, Total, UnusedTopic, UsageReply, UsageRequest, Volume,
 };
+use thalweg_model::metadata::Topic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
@@ -28,7 +29,8 @@ pub(crate) async fn answer(context: &Context, request: UsageRequest) -> Result<U
         }
         UsageRequest::Unused { for_ms } => {
             let idle_before_ms = context.core.wall_clock().0.saturating_sub(for_ms);
-            let answers = accounting::ask_all(&context.core, &UsageQuestion::Activity).await;
+            let answers =
+                accounting::ask_all(&context.core, &UsageQuestion::Activity { since_ms: idle_before_ms }).await;
             Ok(context.apart(move |view| unused(view, &answers, idle_before_ms)).await)
         }
     }
@@ -41,7 +43,8 @@ async fn accounts(context: &Context, names: Vec<String>) -> Result<UsageReply, R
     }
 
     let mut answers = Answers::default();
-    for question in context.compute(names.len(), move |view| questions(view, &names)).await {
+    let since_ms = context.core.wall_clock().0 - DAY_MS;
+    for question in context.compute(names.len(), move |view| questions(view, &names, since_ms)).await {
         let more = accounting::ask_all(&context.core, &question).await;
         answers.of_nodes.extend(more.of_nodes);
         answers.silent_nodes.extend(more.silent_nodes);
@@ -50,7 +53,7 @@ async fn accounts(context: &Context, names: Vec<String>) -> Result<UsageReply, R
 }
 
 /// Unknown and hidden topics have no accounts.
-fn questions(view: &View, names: &[String]) -> Vec<UsageQuestion> {
+fn questions(view: &View, names: &[String], since_ms: i64) -> Vec<UsageQuestion> {
     let mut open = BTreeSet::new();
     let mut only_own = BTreeSet::new();
     for topic in names.iter().filter_map(|name| view.image.topic(name)) {
@@ -63,7 +66,9 @@ fn questions(view: &View, names: &[String]) -> Vec<UsageQuestion> {
 
     let parts = [(open, None), (only_own, Some(view.principal.name.clone()))];
     let parts = parts.into_iter().filter(|(topics, _)| !topics.is_empty());
-    parts.map(|(topics, user)| UsageQuestion::Accounts { topics: topics.into_iter().collect(), user }).collect()
+    parts
+        .map(|(topics, user)| UsageQuestion::Accounts { topics: topics.into_iter().collect(), user, since_ms })
+        .collect()
 }
 
 fn sum_accounts(view: &View, answers: Answers) -> UsageReply {
@@ -86,7 +91,8 @@ fn totals(view: &View, answers: Answers) -> UsageReply {
     let open: BTreeSet<&str> = open.map(|info| info.space.name.as_str()).collect();
 
     let mut sums: BTreeMap<(String, String), Total> = BTreeMap::new();
-    for total in answers.of_nodes.into_iter().flat_map(|usage| usage.totals) {
+    let stored = stored_totals(view, &answers);
+    for total in answers.of_nodes.into_iter().flat_map(|usage| usage.totals).chain(stored) {
         if !(sees_all || open.contains(total.space.as_str()) || total.user == view.principal.name) {
             continue;
         }
@@ -97,6 +103,29 @@ fn totals(view: &View, answers: Answers) -> UsageReply {
         sums.entry((total.space.clone(), total.user.clone())).and_modify(add).or_insert(total);
     }
     UsageReply { totals: sums.into_values().collect(), ..reply }
+}
+
+/// The present size of each topic, divided among its writers.
+fn stored_totals(view: &View, answers: &Answers) -> Vec<Total> {
+    let writers = Writers::sum(answers.of_nodes.iter());
+    let mut totals = Vec::new();
+    for topic in view.image.topics.values() {
+        let known = answers.of_nodes.iter().filter_map(|usage| usage.activity.get(&topic.id));
+        let size_bytes @ 1.. = known.map(|activity| activity.stored_bytes).sum() else { continue };
+        for (user, stored_bytes) in writers.shares(topic.id, size_bytes) {
+            totals.push(Total {
+                space: space_name(view, topic),
+                user: user.to_owned(),
+                volume: Volume::default(),
+                stored_bytes,
+            });
+        }
+    }
+    totals
+}
+
+fn space_name(view: &View, topic: &Topic) -> String {
+    view.image.spaces.of(&topic.name).map(|info| info.space.name.clone()).unwrap_or_default()
 }
 
 /// A topic counts only if every node has answered, and none has lost its accounts since `idle_before_ms`.
@@ -121,7 +150,7 @@ fn unused(view: &View, answers: &Answers, idle_before_ms: i64) -> UsageReply {
         {
             reply.unused.push(UnusedTopic {
                 topic: topic.name.to_string(),
-                space: view.image.spaces.of(&topic.name).map(|info| info.space.name.clone()).unwrap_or_default(),
+                space: space_name(view, topic),
                 last_use_ms: activity.last_use_ms,
                 idle_since_ms,
                 stored_bytes: activity.stored_bytes,
@@ -131,13 +160,15 @@ fn unused(view: &View, answers: &Answers, idle_before_ms: i64) -> UsageReply {
     reply
 }
 
-/// A node that has joined later has seen every use of the topic that it has served.
+/// It begins when the last node began to watch the topic, because that node may have forgotten an earlier use.
 fn activity_of(answers: &Answers, topic: Uuid) -> Option<Activity> {
-    let known = answers.of_nodes.iter().filter_map(|usage| usage.activity.get(&topic).copied());
-    known.reduce(|sum, activity| Activity {
-        first_seen_ms: sum.first_seen_ms.min(activity.first_seen_ms),
-        last_use_ms: sum.last_use_ms.max(activity.last_use_ms),
-        stored_bytes: sum.stored_bytes + activity.stored_bytes,
+    answers.of_nodes.iter().try_fold(Activity::default(), |sum, usage| {
+        let activity = usage.activity.get(&topic)?;
+        Some(Activity {
+            first_seen_ms: sum.first_seen_ms.max(activity.first_seen_ms),
+            last_use_ms: sum.last_use_ms.max(activity.last_use_ms),
+            stored_bytes: sum.stored_bytes + activity.stored_bytes,
+        })
     })
 }
 

@@ -2,37 +2,56 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_cluster::question::usage::{NodeUsage, UsageQuestion};
+use thalweg_cluster::question::usage::{Activity, NodeUsage, UsageQuestion, Writers};
 use thalweg_messages::usage::{Account, DAY_MS, Total, Volume};
-use thalweg_model::metadata::ClusterImage;
 use uuid::Uuid;
 
-use super::Ledger;
+use super::{Gap, Ledger};
 
 /// One node's accounts in one answer.
 const ANSWERED_ACCOUNTS_MAX: usize = 5_000;
 
 impl Ledger {
-    pub(in crate::usage) fn answer(&self, question: &UsageQuestion, image: &ClusterImage) -> NodeUsage {
+    pub(in crate::usage) fn answer(&self, question: &UsageQuestion) -> NodeUsage {
         match question {
-            UsageQuestion::Accounts { topics, user } => self.accounts(topics, user.as_deref()),
-            UsageQuestion::Totals { since_ms, until_ms } => self.totals(*since_ms, *until_ms, image),
-            UsageQuestion::Activity => NodeUsage {
-                activity: self.topics.iter().map(|(id, ledger)| (*id, ledger.activity)).collect(),
+            UsageQuestion::Accounts { topics, user, since_ms } => self.accounts(topics, user.as_deref(), *since_ms),
+            UsageQuestion::Totals { since_ms, until_ms } => self.totals(*since_ms, *until_ms),
+            UsageQuestion::Activity { since_ms } => NodeUsage {
+                activity: self.activity(),
                 last_loss_ms: self.last_loss_ms,
+                gaps: self.crashes_after(*since_ms),
                 ..NodeUsage::default()
             },
+            UsageQuestion::Writers => NodeUsage { writers: self.writers(), ..NodeUsage::default() },
         }
     }
 
-    fn accounts(&self, topics: &[Uuid], wanted_user: Option<&str>) -> NodeUsage {
+    fn activity(&self) -> BTreeMap<Uuid, Activity> {
+        self.topics.iter().map(|(id, ledger)| (*id, ledger.activity)).collect()
+    }
+
+    fn writers(&self) -> Writers {
+        let mut writers = Writers::default();
+        for (id, ledger) in &self.topics {
+            for (user, account) in ledger.accounts.iter().filter(|(_, account)| account.written_bytes > 0) {
+                writers.0.entry(*id).or_default().insert(user.to_string(), account.written_bytes);
+            }
+        }
+        writers
+    }
+
+    fn crashes_after(&self, since_ms: i64) -> Vec<String> {
+        self.gaps.iter().filter(|gap| gap.from_ms > 0 && gap.until_ms > since_ms).map(Gap::sentence).collect()
+    }
+
+    fn accounts(&self, topics: &[Uuid], wanted_user: Option<&str>, since_ms: i64) -> NodeUsage {
         let mut found = Vec::new();
         for (id, ledger) in topics.iter().filter_map(|id| self.topics.get_key_value(id)) {
             let wanted = ledger.accounts.iter().filter(|(user, _)| wanted_user.is_none_or(|wanted| wanted == &***user));
             found.extend(wanted.map(|(user, account)| (*id, user, account)));
         }
 
-        let mut gaps = Vec::new();
+        let mut gaps = self.crashes_after(since_ms);
         if found.len() > ANSWERED_ACCOUNTS_MAX {
             found.sort_by_key(|(_, _, account)| std::cmp::Reverse(account.last_use_ms()));
             found.truncate(ANSWERED_ACCOUNTS_MAX);
@@ -54,32 +73,42 @@ impl Ledger {
         NodeUsage { accounts: accounts.collect(), gaps, ..NodeUsage::default() }
     }
 
-    fn totals(&self, since_ms: i64, until_ms: i64, image: &ClusterImage) -> NodeUsage {
+    /// The node that has asked adds the stored bytes.
+    fn totals(&self, since_ms: i64, until_ms: i64) -> NodeUsage {
         let first_day = since_ms.div_euclid(DAY_MS);
         let last_day = until_ms.saturating_sub(1).div_euclid(DAY_MS);
 
-        let mut sums: BTreeMap<(String, String), (Volume, u64)> = BTreeMap::new();
+        let mut sums: BTreeMap<(String, String), Volume> = BTreeMap::new();
         for (_, day) in self.days.range(first_day..).take_while(|(number, _)| **number <= last_day) {
             for (space, users) in day {
                 for (user, volume) in users {
-                    sums.entry((space.to_string(), user.to_string())).or_default().0 += *volume;
+                    *sums.entry((space.to_string(), user.to_string())).or_default() += *volume;
                 }
             }
         }
-        for (key, stored_bytes) in self.stored_by_writer(image) {
-            sums.entry(key).or_default().1 = stored_bytes;
-        }
-        let totals =
-            sums.into_iter().map(|((space, user), (volume, stored_bytes))| Total { space, user, volume, stored_bytes });
+        let totals = sums.into_iter().map(|((space, user), volume)| Total { space, user, volume, stored_bytes: 0 });
 
         let overlapping = self.gaps.iter().filter(|gap| {
             gap.from_ms.div_euclid(DAY_MS) <= last_day && first_day <= (gap.until_ms - 1).div_euclid(DAY_MS)
         });
-        let gaps = overlapping.map(|gap| match gap.from_ms {
-            0 => format!("Usage before {} is incomplete: {}.", date(gap.until_ms), gap.cause),
-            from_ms => format!("Usage from {} to {} is incomplete: {}.", date(from_ms), date(gap.until_ms), gap.cause),
-        });
-        NodeUsage { totals: totals.collect(), gaps: gaps.collect(), ..NodeUsage::default() }
+        NodeUsage {
+            totals: totals.collect(),
+            activity: self.activity(),
+            writers: self.writers(),
+            gaps: overlapping.map(Gap::sentence).collect(),
+            ..NodeUsage::default()
+        }
+    }
+}
+
+impl Gap {
+    fn sentence(&self) -> String {
+        match self.from_ms {
+            0 => format!("Usage before {} is incomplete: {}.", date(self.until_ms), self.cause),
+            from_ms => {
+                format!("Usage from {} to {} is incomplete: {}.", date(from_ms), date(self.until_ms), self.cause)
+            }
+        }
     }
 }
 

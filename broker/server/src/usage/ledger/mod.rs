@@ -4,9 +4,10 @@ mod answers;
 mod budget;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use thalweg_cluster::question::usage::Activity;
+use thalweg_cluster::question::usage::{Activity, Writers};
 use thalweg_messages::usage::{Account, DAY_MS, Volume};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Topic};
 use thalweg_raft_types::GroupId;
@@ -15,8 +16,6 @@ use uuid::Uuid;
 use super::tallies::Tally;
 
 const HOUR_MS: i64 = 3_600_000;
-/// A measurement counts for the time since the one before it, and for this long at most.
-const MEASUREMENT_SPAN_MAX_MS: i64 = HOUR_MS / 2;
 const GAPS_MAX: usize = 32;
 
 /// The volumes of one day, by space and user.
@@ -43,6 +42,8 @@ pub(super) struct Ledger {
 #[derive(Default, Serialize, Deserialize)]
 struct TopicLedger {
     activity: Activity,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_mirror: bool,
     /// By user.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     accounts: BTreeMap<Box<str>, Box<Account>>,
@@ -60,8 +61,7 @@ struct Gap {
 #[derive(Default)]
 struct Progress {
     /// That of the image whose topics the ledger has.
-    topics_version: Option<u64>,
-    measured_ms: Option<i64>,
+    version: Option<u64>,
     /// The accounts and volumes that were added since the budget was last enforced.
     additions: usize,
     unsaved: Unsaved,
@@ -97,14 +97,20 @@ impl Ledger {
             return;
         }
         self.follow_nodes(image, now_ms);
-        if self.progress.topics_version.replace(image.topics_version) == Some(image.topics_version) {
+        if self.progress.version.replace(image.version) == Some(image.version) {
             return;
         }
 
         self.topics.retain(|id, _| image.names.contains_key(id));
         for topic in image.topics.values().filter(|topic| !topic.internal) {
-            if !self.topics.contains_key(&topic.id) {
-                self.topic(topic.id, now_ms);
+            let is_new = !self.topics.contains_key(&topic.id);
+            let is_mirror = topic.active_mirror().is_some();
+            let ledger = self.topic(topic.id, now_ms);
+            // A link has written it without a client, and its clients may not have arrived yet.
+            if std::mem::replace(&mut ledger.is_mirror, is_mirror) != is_mirror {
+                ledger.activity.first_seen_ms = now_ms;
+                self.note_unsaved(Unsaved::Use);
+            } else if is_new {
                 self.note_unsaved(Unsaved::Figures);
             }
         }
@@ -182,33 +188,28 @@ impl Ledger {
         self.progress.additions += usize::from(is_new);
     }
 
-    /// Takes the sizes of the partitions that this node leads, and charges them for the time since the last ones.
-    pub(super) fn add_sizes(&mut self, sizes: &[(GroupId, u64)], image: &ClusterImage, now_ms: i64) {
+    /// Takes the sizes of the partitions that this node leads.
+    pub(super) fn set_sizes(&mut self, sizes: &[(GroupId, u64)], image: &ClusterImage) {
         self.topics.values_mut().for_each(|ledger| ledger.activity.stored_bytes = 0);
         for (group, size_bytes) in sizes {
             if let Some(ledger) = topic_of(image, *group).and_then(|topic| self.topics.get_mut(&topic.id)) {
                 ledger.activity.stored_bytes += size_bytes;
             }
         }
-
-        let Some(measured_ms) = self.progress.measured_ms.replace(now_ms) else { return };
-        let hours = (now_ms - measured_ms).clamp(0, MEASUREMENT_SPAN_MAX_MS) as f64 / HOUR_MS as f64;
-        for ((space, user), stored_bytes) in self.stored_by_writer(image) {
-            let volume = Volume { stored_byte_hours: stored_bytes as f64 * hours, ..Volume::default() };
-            self.add_volume(&space, &user, volume, now_ms);
-        }
     }
 
-    /// The measured sizes by space and user.
-    fn stored_by_writer(&self, image: &ClusterImage) -> BTreeMap<(String, String), u64> {
-        let mut stored = BTreeMap::new();
-        for (id, ledger) in self.topics.iter().filter(|(_, ledger)| ledger.activity.stored_bytes > 0) {
-            let Some(topic) = image.topic_by_id(*id) else { continue };
-            for (user, size_bytes) in ledger.shares_of_writers() {
-                *stored.entry((space_name(image, topic).to_owned(), user.to_owned())).or_default() += size_bytes;
+    /// Charges the topics' writers for the last sizes.
+    pub(super) fn charge(&mut self, writers: &Writers, span: Duration, image: &ClusterImage, now_ms: i64) {
+        let hours = span.div_duration_f64(Duration::from_hours(1));
+        let sizes: Vec<(Uuid, u64)> =
+            self.topics.iter().map(|(id, ledger)| (*id, ledger.activity.stored_bytes)).collect();
+        for (id, stored_bytes) in sizes.into_iter().filter(|(_, stored_bytes)| *stored_bytes > 0) {
+            let Some(topic) = image.topic_by_id(id) else { continue };
+            for (user, share) in writers.shares(id, stored_bytes) {
+                let volume = Volume { stored_byte_hours: share as f64 * hours, ..Volume::default() };
+                self.add_volume(space_name(image, topic), user, volume, now_ms);
             }
         }
-        stored
     }
 
     fn add_volume(&mut self, space: &str, user: &str, volume: Volume, now_ms: i64) {
@@ -221,28 +222,6 @@ impl Ledger {
     fn topic(&mut self, id: Uuid, now_ms: i64) -> &mut TopicLedger {
         let activity = Activity { first_seen_ms: now_ms, ..Activity::default() };
         self.topics.entry(id).or_insert_with(|| TopicLedger { activity, ..TopicLedger::default() })
-    }
-}
-
-impl TopicLedger {
-    /// Divides the topic's size by the bytes that each user has written. Without a known writer, the user is empty.
-    fn shares_of_writers(&self) -> Vec<(&str, u64)> {
-        let writers = self.accounts.iter().filter(|(_, account)| account.written_bytes > 0);
-        let mut written_left: u128 = writers.clone().map(|(_, account)| u128::from(account.written_bytes)).sum();
-        let mut stored_left = self.activity.stored_bytes;
-        if written_left == 0 {
-            return vec![("", stored_left)];
-        }
-
-        let mut shares = Vec::new();
-        for (user, account) in writers {
-            let share = u128::from(stored_left) * u128::from(account.written_bytes) / written_left;
-            let share = u64::try_from(share).expect("a share is at most the rest");
-            shares.push((&**user, share));
-            stored_left -= share;
-            written_left -= u128::from(account.written_bytes);
-        }
-        shares
     }
 }
 

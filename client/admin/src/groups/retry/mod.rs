@@ -13,19 +13,20 @@ use serde::{Deserialize, Serialize};
 use thalweg_client::coordinator::{BACKOFF, Key, is_moving};
 use thalweg_client::metadata::Topic;
 use thalweg_client::offsets::Moment;
+use thalweg_client::producer::partition_for_key;
 use thalweg_client::{Brokers, To, check, check_with_message, text, topic_name};
-use thalweg_messages::dead_letters as header;
+use thalweg_messages::dead_letters::{self as header, QUEUE_SETTING};
+use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::{DescribeConfigsRequest, GroupId, OffsetCommitRequest};
 
 use self::sent::{METADATA_BYTES_MAX, SentOffsets};
 use super::committed;
-use crate::{Error, Result, scope};
+use crate::{Error, Result, scope, topic_settings};
 
 /// Kafka's `ConfigResource.Type`.
 const GROUP_RESOURCE: i8 = 32;
-pub const QUEUE_SETTING: &str = "errors.deadletterqueue.topic.name";
 /// The last version in which a commit can name its own retention.
 const COMMIT_VERSION: i16 = 4;
 /// The memory must last as long as the queue's letters, which may be kept for good.
@@ -94,6 +95,19 @@ pub fn memory_of(group: &str) -> String {
     format!("{group}.retries")
 }
 
+/// The losses of letters that go back to these topics. Without the right to read a topic's settings, none is known.
+pub async fn losses(brokers: &mut impl Brokers, topics: impl Iterator<Item = &str>) -> Result<Losses> {
+    let mut losses = Losses::default();
+    for topic in topics {
+        let settings = topic_settings::if_allowed(brokers, topic, &["cleanup.policy"]).await?;
+        if settings.values().any(|policy| policy.contains("compact")) {
+            let detail = "it is compacted, so a letter replaces the newer records of its key";
+            losses.push(Loss::new(LossKind::RemovedRecords, format!("topic {topic}"), detail));
+        }
+    }
+    Ok(losses)
+}
+
 impl Origin {
     /// `None` unless the headers describe a dead letter. The last header of a name counts.
     pub fn of<'a>(headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>) -> Option<Self> {
@@ -141,6 +155,17 @@ impl std::str::FromStr for Choice {
         };
         let valid = parse().filter(|choice| choice.partition >= 0 && !choice.offsets.is_empty());
         valid.ok_or("expected PARTITION, PARTITION:OFFSET or PARTITION:FIRST-LAST of the queue")
+    }
+}
+
+impl std::fmt::Display for Choice {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { partition, offsets: Range { start, end } } = self;
+        match end - start {
+            i64::MAX => write!(formatter, "{partition}"),
+            1 => write!(formatter, "{partition}:{start}"),
+            _ => write!(formatter, "{partition}:{start}-{}", end - 1),
+        }
     }
 }
 
@@ -207,6 +232,12 @@ impl Queue {
     pub fn original_partition(&self, origin: &Origin) -> Option<i32> {
         let count = i32::try_from(*self.sources.get(&origin.topic)?).ok()?;
         origin.partition.checked_rem(count)
+    }
+
+    /// The partition that Kafka's Java producer chooses for a key.
+    pub fn partition_of_key(&self, origin: &Origin, key: &[u8]) -> Option<i32> {
+        let count = self.sources.get(&origin.topic).filter(|count| **count > 0)?;
+        i32::try_from(partition_for_key(key, *count)).ok()
     }
 
     /// Fails if these letters could not be remembered. It writes the memory as it is, to prove the right to that.

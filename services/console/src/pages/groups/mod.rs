@@ -115,7 +115,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
 fn has_queue(visit: &Visit, group: &Listed) -> bool {
     let image = visit.image();
     let settings = image.group_configs.get(group.group.as_str());
-    let is_set = settings.is_some_and(|settings| settings.contains_key(retry::QUEUE_SETTING));
+    let is_set = settings.is_some_and(|settings| settings.contains_key(thalweg_messages::dead_letters::QUEUE_SETTING));
     is_set && visit.may(Operation::DescribeConfigs, On::Group(&group.group))
 }
 

@@ -1,4 +1,4 @@
-//! Spaces as entries. A link copies those that have one of its mirrors, and never replaces a space of this cluster.
+//! Spaces as entries. A link copies those that have one of its mirrors, and changes only what it has written itself.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +34,7 @@ fn choose(
     prefix: &str,
 ) -> (Entries, Option<String>) {
     let is_mirror = |topic: &Topic| topic.mirror.as_ref().is_some_and(|mirror| mirror.link == link);
+    let own = read_own(image);
     let mut entries = Entries::new();
     let mut omission = None;
     let mut covered_mirrors = 0;
@@ -44,18 +45,32 @@ fn choose(
         let mirrors = image.topics_in(&space).filter(|topic| is_mirror(topic)).count();
         covered_mirrors += mirrors;
 
-        let is_followed = known.contains_key(space.name.as_str());
-        let is_taken = image.spaces.named(&space.name).is_some_and(|own| *own.space != space);
-        if is_followed || mirrors > 0 && !is_taken {
-            entries.extend([entry_of(&space)]);
-        } else if mirrors > 0 {
-            omission = Some(format!("this cluster has another space `{}`; delete it, or make both equal", space.name));
+        let (name, wanted) = entry_of(&space);
+        let present = own.get(&name);
+        // An entry without a value is being written, or was shared before a failback.
+        let is_links = match known.get(name.as_str()) {
+            Some(written) => written.is_none() || present.is_none() || present == *written,
+            None => mirrors > 0 && present.is_none(),
+        };
+        if is_links {
+            entries.insert(name, wanted);
+        } else if mirrors > 0 && present != Some(&wanted) {
+            omission =
+                Some(format!("this cluster has another space `{name}`, which stays; delete it to get the source's"));
+        }
+    }
+
+    // A copy that was changed here is neither replaced nor removed.
+    for (name, written) in known {
+        if let Some(written) = written
+            && own.get(*name).is_some_and(|present| present != *written)
+        {
+            entries.insert((*name).to_owned(), (*written).clone());
         }
     }
 
     if list.has_hidden {
         // A space that has left the list may only be hidden.
-        let own = read_own(image);
         for (name, value) in known {
             if let Some(value) = value.or_else(|| own.get(*name)) {
                 entries.entry((*name).to_owned()).or_insert_with(|| value.clone());

@@ -50,6 +50,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let keep = &plan.file.keep.groups;
     let mut extra = existing.clone();
     extra.retain(|name| !wanted.contains_key(*name) && !keep.have(name) && !plan.linked.copies_group(name));
+    extra.retain(|name| !plan.belongs_to_a_team(name));
     plan.check_kept(keep, &existing, &extra)?;
     prune(plan, site, &extra)
 }

@@ -147,7 +147,7 @@ impl<'a> Plan<'a> {
             warnings: Vec::new(),
         };
         // A user's denials and quotas precede the user, and a topic's schemas the topic. Deletions run the other way.
-        spaces::plan(&mut plan, site)?;
+        spaces::plan(&mut plan, site, &topics)?;
         rules::plan(&mut plan, site)?;
         quotas::plan(&mut plan, site)?;
         schemas::plan(&mut plan, site)?;
@@ -183,6 +183,26 @@ impl<'a> Plan<'a> {
             Pruning::On => self.deletions.extend(batch.reversed().into_step(work)),
             Pruning::Off => self.extra.extend(batch.differences().cloned()),
         }
+    }
+
+    /// The space of a topic, a group or a subject: before the run, or else in the file.
+    fn spaces_of(&self, name: &str) -> impl Iterator<Item = &Space> {
+        let planned = self.file.spaces.iter().flatten().map(|(_, placed)| &placed.value);
+        self.spaces.iter().chain(planned).filter(move |space| space.contains(name))
+    }
+
+    /// Only the file of a space prunes there, because the operators' file does not list what the teams have.
+    fn belongs_to_a_team(&self, name: &str) -> bool {
+        self.file.space.is_none() && self.spaces_of(name).next().is_some()
+    }
+
+    /// Whether the name's space would refuse its deletion. A warning says so.
+    fn is_protected(&mut self, kind: &str, name: &str) -> bool {
+        let is_protected = self.spaces_of(name).any(|space| space.is_protected);
+        if is_protected {
+            self.warnings.push(format!("{kind} `{name}` is not in the file, and stays because its space is protected"));
+        }
+        is_protected
     }
 
     /// Whether a user stays with its rules and quotas, although the file lacks them.

@@ -1,6 +1,9 @@
 //! The definitions of the section `spaces`, and the names of a file that is confined to one.
 
+use std::collections::BTreeMap;
+
 use thalweg_admin::spaces::{self, Effect};
+use thalweg_client::metadata::Topic;
 use thalweg_messages::space::Space;
 use thalweg_protocol::ErrorCode;
 
@@ -8,6 +11,7 @@ use super::{Action, File, Plan, Result, Site};
 use crate::cluster::wait;
 use crate::commands::apply::file::{Place, Placed};
 use crate::commands::space::{await_space, misfits};
+use crate::registry::without_context;
 
 /// Refuses a name outside the file's space.
 pub(super) fn check_scope(file: &File, space: &Space) -> Result<()> {
@@ -16,7 +20,10 @@ pub(super) fn check_scope(file: &File, space: &Space) -> Result<()> {
     names.extend(file.groups.iter().flatten().map(|(name, group)| ("group", name, &group.place)));
     names.extend(file.schemas.iter().flatten().map(|(name, subject)| ("subject", name, &subject.place)));
 
-    match names.into_iter().find(|(_, name, _)| !space.contains(name)) {
+    match names
+        .into_iter()
+        .find(|(kind, name, _)| !space.contains(if *kind == "subject" { without_context(name) } else { name }))
+    {
         Some((kind, name, place)) => Err(place
             .fail(format_args!("{kind} `{name}` lies outside space `{}`", space.name))
             .hint(format!("the names of that space begin with `{}`", space.prefix))),
@@ -24,11 +31,17 @@ pub(super) fn check_scope(file: &File, space: &Space) -> Result<()> {
     }
 }
 
-pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
+pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, topics: &BTreeMap<String, Topic>) -> Result<()> {
     let Some(wanted) = &plan.file.spaces else { return Ok(()) };
     let existing = plan.spaces.clone();
 
     for Placed { value: space, place } in wanted.values() {
+        let mut others = wanted.values().map(|other| &other.value).filter(|other| other.name != space.name);
+        if let Some(other) = others.find(|other| other.contains(&space.prefix)) {
+            return Err(place
+                .fail(format_args!("the prefix of space `{}` overlaps that of space `{}`", space.name, other.name)));
+        }
+
         let previous = existing.iter().find(|other| other.name == space.name).cloned();
         if previous.as_ref() == Some(space) {
             continue;
@@ -53,9 +66,10 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     }
 
     for space in existing.into_iter().filter(|space| !wanted.contains_key(&space.name)) {
-        if space.is_protected {
-            plan.warnings.push(format!("space `{}` is not in the file, and stays because it is protected", space.name));
-        } else if !plan.linked.mirrors.iter().any(|mirror| space.contains(mirror)) {
+        if space.is_protected || topics.keys().any(|topic| space.contains(topic)) {
+            let reason = if space.is_protected { "is protected" } else { "has topics" };
+            plan.warnings.push(format!("space `{}` is not in the file, and stays because it {reason}", space.name));
+        } else {
             let difference = Action::Delete.of("space", &space.name, "only its rules");
             plan.prune(vec![difference], move |site| wait(spaces::delete(site.cluster.brokers(), &space.name)));
         }

@@ -1,6 +1,7 @@
 //! A step changes several items together, and each of them succeeds or fails on its own.
 
 use super::{Difference, Result, Site};
+use crate::failure::Failure;
 
 /// Returns an outcome for each item.
 type Work<'a> = Box<dyn FnOnce(&mut Site) -> Vec<Result<()>> + 'a>;
@@ -68,12 +69,12 @@ impl Step<'_> {
         self.differences.iter().flatten()
     }
 
-    /// `done` gets the differences of each item that succeeds. Fails with the first item that does not.
+    /// `done` gets the differences of each item that is changed. Fails with the first failure.
     pub(super) fn run(self, site: &mut Site, done: &mut Vec<Difference>) -> Result<()> {
         let outcomes = (self.work)(site);
         assert_eq!(outcomes.len(), self.differences.len(), "each item has an outcome");
         for (differences, outcome) in self.differences.into_iter().zip(&outcomes) {
-            if outcome.is_ok() {
+            if outcome.as_ref().err().is_none_or(Failure::is_late) {
                 done.extend(differences);
             }
         }

@@ -173,7 +173,7 @@ impl<'a> Progress<'a> {
         for (position, update) in self.updates.iter().enumerate() {
             let Some(selected) = select(&update.kind) else { continue };
             if let Some(failure) = self.failures.get(update.named.name) {
-                self.outcomes.insert(position, Err(failure.clone()));
+                self.outcomes.insert(position, Err(failure.clone().into_failed()));
                 continue;
             }
             positions.push(position);

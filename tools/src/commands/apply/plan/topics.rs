@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
-use thalweg_messages::topics::is_mark;
+use thalweg_messages::topics::{DELETION_PROTECTION, is_mark};
 use thalweg_protocol::ErrorCode;
 
 use super::settings::{self, Owner};
 use super::topic_requests::{self as requests, Mode, Named, Update, UpdateKind};
-use super::{Action, Batch, Plan, Result, Site};
+use super::{Action, Batch, Plan, Pruning, Result, Site};
 use crate::commands::config::Entry;
 use crate::failure::Failure;
 use crate::output::count;
@@ -34,6 +34,10 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
                 plan.warnings.push(format!("{}: topic `{name}` is a mirror, and is left to its link", topic.place));
             }
             Some(has) => {
+                if let Some(offline) = has.partitions.iter().find(|partition| partition.leader.is_none()) {
+                    plan.warnings
+                        .push(format!("{}: partition {} of topic `{name}` has no leader", topic.place, offline.index));
+                }
                 plan_partitions(&mut updates, named, has)?;
                 plan_replicas(&mut updates, named, has);
                 let mut own = settings.remove(name).unwrap_or_default();
@@ -45,8 +49,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
                 own.retain(|entry| {
                     is_named(&entry.key) || !is_mark(&entry.key) && !plan.spared.keeps_topic_setting(name, &entry.key)
                 });
-                // The removal of such a setting would bring it back.
-                own.retain(|entry| is_named(&entry.key) || !is_space_default(plan, name, entry));
+                own.retain(|entry| is_named(&entry.key) || !outlasts_pruning(plan, name, &entry.key));
                 plan_settings(plan, &mut updates, &mut resets, named, &own);
             }
         }
@@ -60,26 +63,46 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
     plan.add_all(missing, |site, missing| requests::create(site, missing, Mode::Execute));
     plan.prune_all(resets, |site, resets| requests::update(site, resets, Mode::Execute));
 
-    let mut pruned = Vec::new();
-    let mut deletions = Batch::new();
+    let mut pruned: Vec<&str> = Vec::new();
     for (name, topic) in existing {
-        if !wanted.contains_key(name) && !plan.linked.is_reserved(topic) && !plan.file.keep.topics.have(name) {
-            if plan.spared.keeps_topic(name) {
-                continue;
-            }
-            pruned.push(name.as_str());
-            let detail = format!("{}, with all records", count(topic.partitions.len() as u64, "partition"));
-            deletions.push(vec![Action::Delete.of("topic", name, detail)], topic.clone());
+        let is_extra = !wanted.contains_key(name) && !plan.linked.is_reserved(topic) && !plan.belongs_to_a_team(name);
+        if is_extra
+            && !plan.file.keep.topics.have(name)
+            && !plan.spared.keeps_topic(name)
+            && !plan.is_protected("topic", name)
+        {
+            pruned.push(name);
         }
+    }
+    if plan.pruning == Pruning::On {
+        leave_protected(plan, site, &mut pruned);
+    }
+
+    let mut deletions = Batch::new();
+    for (name, topic) in pruned.iter().filter_map(|name| existing.get_key_value(*name)) {
+        let detail = format!("{}, with all records", count(topic.partitions.len() as u64, "partition"));
+        deletions.push(vec![Action::Delete.of("topic", name, detail)], topic.clone());
     }
     plan.prune_all(deletions, requests::delete);
     plan.check_kept(&plan.file.keep.topics, &existing.keys().map(String::as_str).collect::<Vec<_>>(), &pruned)
 }
 
-fn is_space_default(plan: &Plan<'_>, topic: &str, entry: &Entry) -> bool {
-    let default =
-        plan.spaces.iter().find(|space| space.contains(topic)).and_then(|space| space.defaults.get(&entry.key));
-    default.zip(entry.value.as_ref()).is_some_and(|(default, value)| settings::is_same(entry.kind, value, default))
+/// Takes out the topics that their own setting protects. If the settings cannot be read, the broker still refuses.
+fn leave_protected(plan: &mut Plan<'_>, site: &mut Site, pruned: &mut Vec<&str>) {
+    let names: Vec<String> = pruned.iter().map(|name| (*name).to_owned()).collect();
+    let settings = site.own_settings(&names).unwrap_or_default();
+    let protects = |entry: &Entry| {
+        entry.key == DELETION_PROTECTION
+            && entry.value.as_deref().is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    };
+    for name in pruned.extract_if(.., |name| settings.get(*name).is_some_and(|own| own.iter().any(protects))) {
+        plan.warnings.push(format!("topic `{name}` is not in the file, and stays because it is protected"));
+    }
+}
+
+/// A file that lacks such a setting does not remove it. The topic may have got it from its space, when it was created.
+fn outlasts_pruning(plan: &Plan<'_>, topic: &str, key: &str) -> bool {
+    key == DELETION_PROTECTION || plan.spaces_of(topic).any(|space| space.defaults.contains_key(key))
 }
 
 /// The broker validates against the present spaces. If the plan changes those, only the run can tell what they allow.

@@ -12,7 +12,7 @@ use self::register::Checks;
 use super::{Action, Plan, Result, Site};
 use crate::commands::apply::file::schemas::{REGISTRY, Subject};
 use crate::commands::apply::versions::{self, Key, Versions, has_references, imports, versions_of};
-use crate::registry::{Config, Optional as _, Registry, Selector, Version, context_of};
+use crate::registry::{Config, Optional as _, Registry, Selector, Version, context_of, without_context};
 
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let Some(wanted) = &plan.file.schemas else { return Ok(()) };
@@ -25,7 +25,9 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let existing = versions::fetch(registry)?;
     let changed_levels = plan_levels(plan, registry, wanted)?;
 
-    let is_extra = |(subject, _): &&Key| !wanted.contains_key(subject) && site.has(subject);
+    let is_extra = |(subject, _): &&Key| {
+        !wanted.contains_key(subject) && site.has(subject) && !plan.belongs_to_a_team(without_context(subject))
+    };
     let mut extra: BTreeSet<Key> = existing.keys().filter(is_extra).cloned().collect();
     let mut missing = Vec::new();
     for Comparison { name, last_found, missing: lacking, .. } in compare::all(registry, wanted, &existing)? {
@@ -43,6 +45,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let keep = &plan.file.keep.schemas;
     extra.retain(|key| !keep.have(&key.0) && existing.get(key).is_some_and(|version| !version.deleted));
     extra.retain(|(subject, version)| !plan.spared.keeps_schema(subject, *version));
+    extra.retain(|(subject, _)| !plan.is_protected("subject", without_context(subject)));
     let subjects: Vec<&str> = existing.keys().map(|(subject, _)| subject.as_str()).collect();
     plan.check_kept(keep, &subjects, &extra.iter().map(|(subject, _)| subject.as_str()).collect::<Vec<_>>())?;
 

@@ -1,19 +1,21 @@
 //! `thalweg group retry`
 
+mod write;
+
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_admin::groups::retry::{Choice, Letter, Origin, Queue, Receipt, State};
+use thalweg_admin::groups::retry::{self, Choice, Letter, Origin, Queue, Receipt, State};
 use thalweg_admin::scope::check_partitions;
 use thalweg_client::consumer::{self, Consumer, Selection, Start, Until};
-use thalweg_client::producer::{self, NewRecord, Producer};
-use thalweg_messages::dead_letters::is_description;
 use thalweg_protocol::records::Record;
 use thalweg_tools_base::commands::consume::filter::{self, RecordFilter};
+use thalweg_tools_base::consent::Accept;
 
+use self::write::{Outgoing, Writer};
 use crate::cli::Global;
 use crate::client::Overrides;
 use crate::cluster::{Cluster, wait};
@@ -50,6 +52,8 @@ pub(crate) struct Arguments {
     #[arg(long)]
     execute: bool,
     #[command(flatten)]
+    accept: Accept,
+    #[command(flatten)]
     address: Address,
     #[command(flatten)]
     filter: filter::Options,
@@ -75,18 +79,14 @@ struct Listed {
     state: State,
 }
 
-struct Outgoing {
-    origin: Origin,
-    record: Record,
-    receipt: Receipt,
-}
-
 struct Retry<'a> {
     global: &'a Global,
     arguments: &'a Arguments,
     cluster: Cluster,
     queue: Queue,
     filter: Option<RecordFilter>,
+    /// The choices of `--letter` for which no letter was seen yet.
+    unmatched: Vec<Choice>,
     round: Vec<Outgoing>,
     round_bytes: usize,
     report: Report,
@@ -99,7 +99,9 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     check_partitions(&queue.topic, arguments.letters.iter().map(|choice| &choice.partition))?;
 
     let report = Report { queue: queue.topic.name.clone(), executed: arguments.execute, ..Report::default() };
-    let mut retry = Retry { global, arguments, cluster, queue, filter, round: Vec::new(), round_bytes: 0, report };
+    let unmatched = arguments.letters.clone();
+    let mut retry =
+        Retry { global, arguments, cluster, queue, filter, unmatched, round: Vec::new(), round_bytes: 0, report };
     if let Err(failure) = retry.read_queue() {
         let sent = if arguments.execute { retry.report.chosen } else { 0 };
         return Err(failure.also(format_args!("{} sent and remembered", were(sent))));
@@ -110,7 +112,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         progress::note("nothing was sent: add --execute to send these letters");
     }
     global.output().emit(&report, Report::text)?;
-    report.check(arguments)
+    report.check(&arguments.group, &retry.unmatched)
 }
 
 fn were(letters: u64) -> String {
@@ -166,6 +168,7 @@ impl Retry<'_> {
         let letter = Letter { partition, offset: record.offset.0, origin, has_copy };
         let Some(state) = self.queue.state_of(&letter) else { return Ok(()) };
 
+        self.unmatched.retain(|choice| !choice.has(&letter));
         if !self.is_wanted(&letter, record)? {
             self.queue.pass(&letter);
             return Ok(());
@@ -181,10 +184,16 @@ impl Retry<'_> {
             self.queue.pass(&letter);
         } else if self.arguments.execute {
             self.round_bytes += size_bytes(record);
+            let partition = match record.key.as_deref() {
+                Some(key) if !self.arguments.keep_partition => self.queue.partition_of_key(&letter.origin, key),
+                _ => self.queue.original_partition(&letter.origin),
+            };
+            let receipt = self.queue.take(&letter);
             self.round.push(Outgoing {
-                origin: letter.origin.clone(),
+                letter: letter.clone(),
                 record: record.clone(),
-                receipt: self.queue.take(&letter),
+                partition: partition.unwrap_or(0),
+                receipt,
             });
         } else {
             self.report.chosen += 1;
@@ -213,17 +222,22 @@ impl Retry<'_> {
         if round.is_empty() {
             return Ok(());
         }
+        let mut by_topic = BTreeMap::<&str, Vec<&Outgoing>>::new();
+        round.iter().for_each(|letter| by_topic.entry(&letter.letter.origin.topic).or_default().push(letter));
+        wait(retry::losses(self.cluster.brokers(), by_topic.keys().copied()))?
+            .check(&self.arguments.accept.consent())?;
+
         let receipts: Vec<Receipt> = round.iter().map(|letter| letter.receipt.clone()).collect();
         wait(self.queue.prepare(self.cluster.brokers(), &receipts))?;
 
-        let mut by_topic = BTreeMap::<&str, Vec<&Outgoing>>::new();
-        round.iter().for_each(|letter| by_topic.entry(&letter.origin.topic).or_default().push(letter));
         let mut written = Vec::new();
         let mut outcome = Ok(());
         for (topic, letters) in by_topic {
-            let (count, failure) = self.write(topic, &letters);
-            written.extend(letters.iter().take(count).map(|letter| letter.receipt.clone()));
-            outcome = outcome.and(failure.map_or(Ok(()), Err));
+            let mut writer = Writer::new(self.cluster.fork(), self.global.timeout());
+            let result = self.cluster.topic(topic).and_then(|described| writer.write(&described, letters));
+            written.extend(writer.written);
+            outcome =
+                outcome.and(result.map_err(|failure| failure.context(format_args!("cannot write to topic `{topic}`"))));
         }
 
         if outcome.is_err() {
@@ -233,49 +247,7 @@ impl Retry<'_> {
             failure.also(format_args!("{} written, and will be sent again", were(written.len() as u64)))
         })?;
         self.report.chosen += written.len() as u64;
-        outcome.map_err(|failure: Failure| failure.and_hint("another run sends the others, and may repeat some"))
-    }
-
-    /// Returns the number of letters before the first that has failed, and that failure.
-    fn write(&mut self, topic: &str, letters: &[&Outgoing]) -> (usize, Option<Failure>) {
-        let blame = |failure: Failure| Some(failure.context(format_args!("cannot write to topic `{topic}`")));
-        let described = match self.cluster.topic(topic) {
-            Ok(described) => described,
-            Err(failure) => return (0, blame(failure)),
-        };
-        // A letter that the topic has taken alone may be too large in a batch.
-        let config = producer::Config {
-            is_gapless: true,
-            batch_size_bytes: 16 << 10,
-            delivery_timeout: self.global.timeout(),
-            ..producer::Config::default()
-        };
-        let mut producer = Producer::start(self.cluster.fork(), &described, config);
-
-        let mut queued = 0;
-        let mut refusal = None;
-        for Outgoing { origin, record, .. } in letters {
-            let headers = record.headers.iter().filter(|(name, _)| !is_description(name));
-            let headers: Vec<_> = headers.map(|(name, value)| (&**name, value.as_deref())).collect();
-            let stays = self.arguments.keep_partition || record.key.is_none();
-            let partition = if stays { self.queue.original_partition(origin) } else { None };
-            let new = NewRecord {
-                key: record.key.as_deref(),
-                value: record.value.as_deref(),
-                headers: &headers,
-                partition,
-                timestamp: None,
-            };
-            if let Err(error) = producer.send(&new) {
-                refusal = Some(error);
-                break;
-            }
-            queued += 1;
-        }
-
-        let deliveries = producer.finish();
-        let written = deliveries.first_failed_record.map_or(queued, |position| position as usize);
-        (written, deliveries.first_error.or(refusal).and_then(|error| blame(error.into())))
+        outcome
     }
 }
 
@@ -312,15 +284,15 @@ impl Report {
         text
     }
 
-    fn check(&self, arguments: &Arguments) -> Result<(), Failure> {
+    fn check(&self, group: &str, unmatched: &[Choice]) -> Result<(), Failure> {
         if self.unsendable > 0 && self.executed {
             return Err(Failure::new(format!("{} not sent, for the reasons in the output", were(self.unsendable)))
-                .hint("a letter has a copy of its record only with the group's errors.deadletterqueue.copy.record.enable=true"));
+                .hint("a copy needs the group's errors.deadletterqueue.copy.record.enable=true, and must fit the queue's max.message.bytes uncompressed"));
         }
-        if self.chosen + self.sent_before + self.unsendable == 0 && !arguments.letters.is_empty() {
+        if let Some(choice) = unmatched.first() {
             return Err(Failure::new(format!(
-                "topic `{}` has no such letter of group `{}`",
-                self.queue, arguments.group
+                "topic `{}` has no such letter of group `{group}`: {choice}",
+                self.queue
             ))
             .hint("without --letter the command lists them"));
         }
