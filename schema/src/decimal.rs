@@ -6,6 +6,7 @@ use crate::Result;
 use crate::error::misfit;
 use crate::json::{Digits, Json, Number};
 use crate::limits::DIGITS_MAX;
+use crate::typed::Value;
 
 /// `None` for a decimal beyond [`DIGITS_MAX`], whose printing would take quadratic time.
 pub(crate) fn to_json(unscaled: &[u8], scale: i64) -> Option<Json> {
@@ -15,6 +16,12 @@ pub(crate) fn to_json(unscaled: &[u8], scale: i64) -> Option<Json> {
     let integer = BigInt::from_signed_bytes_be(unscaled);
     let digits = Digits { negative: integer.sign() == Sign::Minus, digits: integer.magnitude().to_string(), scale };
     Some(Json::Number(Number::of(digits.plain())))
+}
+
+/// For a column, if the decimal has too many digits for one of its own type.
+pub(crate) fn to_text<'a>(unscaled: &[u8], scale: i64) -> Result<Value<'a>> {
+    let number = to_json(unscaled, scale).ok_or_else(|| misfit!("the decimal has more than {DIGITS_MAX} digits"))?;
+    Ok(Value::text(number.to_string()))
 }
 
 /// The digits of a JSON number, or of a number in quotes.

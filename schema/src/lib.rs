@@ -1,5 +1,5 @@
 //! Avro, Protobuf and JSON Schema, as Confluent's Schema Registry treats them: the text that is stored, the reasons
-//! against a change, and payloads to and from JSON.
+//! against a change, and payloads to and from JSON, or as [`typed`] values.
 //!
 //! **Invariant:** nothing here does I/O. An import or a `$ref` resolves to an [`Import`] or to a built-in file.
 //!
@@ -19,6 +19,7 @@ mod protobuf;
 mod reason;
 mod record_names;
 mod sample;
+pub mod typed;
 pub mod wire;
 
 use std::borrow::Cow;

@@ -16,6 +16,9 @@ pub const PAYLOAD_DEPTH_MAX: usize = 200;
 pub const NAME_BYTES_MAX: usize = 512;
 /// The digits of a number in JSON, and of a decimal.
 pub const DIGITS_MAX: usize = 1000;
+/// The parts of one schema's type as columns, and their nesting. Named types can make it exponentially large.
+pub const COLUMNS_MAX: usize = 4_000;
+pub const COLUMN_DEPTH_MAX: usize = 24;
 /// The reasons that one comparison gives.
 pub const REASONS_MAX: usize = 100;
 /// One pattern of a JSON schema. A class such as `\p{L}` takes 50 kB for each repetition.

@@ -161,6 +161,10 @@ impl<'a> MessagePath<'a> {
         Ok(if count == 0 { Self::FIRST } else { Self(start.split_at(start.len() - bytes.len()).0) })
     }
 
+    pub(crate) const fn as_bytes(self) -> &'a [u8] {
+        self.0
+    }
+
     pub(crate) fn indexes(mut self) -> impl Iterator<Item = usize> + 'a {
         std::iter::from_fn(move || read_index(&mut self.0))
     }

@@ -459,6 +459,18 @@ fn logins_and_rules() {
     sasl::run(&java, programs);
 }
 
+#[test]
+fn arrow_reads_generated_values_from_parquet() {
+    if have("columns", &[PYTHON]) {
+        let broker = Broker::start(Options::default().with_registry());
+        let mut python = python_program("columns.py");
+        python
+            .env("SCHEMAS_URL", format!("http://{}", broker.registry()))
+            .env("THALWEG", thalweg_testkit::Program::CommandLine.path());
+        run_suite("columns", 13, python, [broker.bootstrap(), "c-"]);
+    }
+}
+
 /// Needs a broker of its own, with the schema registry.
 #[test]
 fn serializers_read_each_others_records() {

@@ -1,6 +1,7 @@
 //! From Avro's binary encoding to JSON. A union's value stands without a wrapper, except in Avro's own JSON.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use indexmap::IndexSet;
 
 use super::{Avro, Kind, Logical, Type, TypeId};
 use crate::error::misfit;
@@ -55,11 +56,11 @@ pub(crate) fn each_word(avro: &Avro, bytes: &[u8], room: Room, listener: &mut dy
 }
 
 /// Its methods make empty values without `KEEP`.
-struct Decoder<'a> {
-    avro: &'a Avro,
-    bytes: &'a [u8],
-    walk: Walk,
-    room: Room,
+pub(super) struct Decoder<'a> {
+    pub(super) avro: &'a Avro,
+    pub(super) bytes: &'a [u8],
+    pub(super) walk: Walk,
+    pub(super) room: Room,
     /// It makes the JSON of Avro's specification.
     is_standard: bool,
     /// Hears each name and each scalar.
@@ -75,7 +76,7 @@ fn cut_short() -> Error {
 }
 
 impl<'a> Decoder<'a> {
-    fn new(avro: &'a Avro, bytes: &'a [u8], room: Room, listener: Option<&'a mut dyn FnMut(&str)>) -> Self {
+    pub(super) fn new(avro: &'a Avro, bytes: &'a [u8], room: Room, listener: Option<&'a mut dyn FnMut(&str)>) -> Self {
         Self {
             avro,
             bytes,
@@ -86,7 +87,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn whole<const KEEP: bool>(&mut self) -> Result<Json> {
+    pub(super) fn whole<const KEEP: bool>(&mut self) -> Result<Json> {
         let root = &self.avro[self.avro.root];
         // Confluent's serializers send a schema of just "bytes" without a length.
         if matches!(root.kind, Kind::Bytes) {
@@ -97,8 +98,12 @@ impl<'a> Decoder<'a> {
             return Ok(keep::<KEEP>(|| self.binary(root, bytes)));
         }
         let value = self.value::<KEEP>(self.avro.root)?;
+        self.check_end().map(|()| value)
+    }
+
+    pub(super) fn check_end(&self) -> Result<()> {
         match self.bytes.len() {
-            0 => Ok(value),
+            0 => Ok(()),
             rest => Err(misfit!("{rest} bytes follow the end of the value")),
         }
     }
@@ -121,11 +126,11 @@ impl<'a> Decoder<'a> {
         self.bytes.split_off(..count).ok_or_else(cut_short)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
         self.take(N)?.try_into().map_err(|_| cut_short())
     }
 
-    fn long(&mut self) -> Result<i64> {
+    pub(super) fn long(&mut self) -> Result<i64> {
         let zigzag = prost::encoding::decode_varint(&mut self.bytes).map_err(|_| cut_short())?;
         Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64))
     }
@@ -135,12 +140,12 @@ impl<'a> Decoder<'a> {
         usize::try_from(number).map_err(|_| misfit!("a length or an index is {number}"))
     }
 
-    fn sized(&mut self) -> Result<&'a [u8]> {
+    pub(super) fn sized(&mut self) -> Result<&'a [u8]> {
         let length = self.count()?;
         self.take(length)
     }
 
-    fn string(&mut self) -> Result<&'a str> {
+    pub(super) fn string(&mut self) -> Result<&'a str> {
         std::str::from_utf8(self.sized()?).map_err(|_| misfit!("a string is not UTF-8"))
     }
 
@@ -153,7 +158,7 @@ impl<'a> Decoder<'a> {
         Ok(count.unsigned_abs())
     }
 
-    fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
+    pub(super) fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
         while let count @ 1.. = self.block()? {
             (0..count).try_for_each(|_| item(self))?;
         }
@@ -173,7 +178,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn value<const KEEP: bool>(&mut self, id: TypeId) -> Result<Json> {
+    pub(super) fn value<const KEEP: bool>(&mut self, id: TypeId) -> Result<Json> {
         self.walk.enter()?;
         let one = &self.avro[id];
         let is_counted = KEEP || self.listener.is_some();
@@ -182,7 +187,7 @@ impl<'a> Decoder<'a> {
         }
         let value = match &one.kind {
             Kind::Union(branches) => {
-                let branch = self.branch(branches)?;
+                let branch = *self.branch(branches)?;
                 match self.value::<KEEP>(branch)? {
                     value if KEEP && self.is_standard && value != Json::Null => {
                         let label = self.avro[branch].label();
@@ -245,7 +250,7 @@ impl<'a> Decoder<'a> {
         let avro = self.avro;
         match &avro[id].kind {
             Kind::Union(branches) => {
-                let branch = self.branch(branches)?;
+                let branch = *self.branch(branches)?;
                 if !matches!(avro[branch].kind, Kind::Null) && avro.filled(branches).nth(1).is_some() {
                     let place = at.to_string();
                     self.room.take(Room::VALUE_BYTES + place.len() + avro[branch].label().len())?;
@@ -276,22 +281,38 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn branch(&mut self, branches: &[TypeId]) -> Result<TypeId> {
+    pub(super) fn branch<'b, T>(&mut self, branches: &'b [T]) -> Result<&'b T> {
         let index = self.count()?;
-        branches.get(index).copied().ok_or_else(|| misfit!("the union has no branch {index}"))
+        branches.get(index).ok_or_else(|| misfit!("the union has no branch {index}"))
+    }
+
+    pub(super) fn boolean(&mut self) -> Result<bool> {
+        match self.array()? {
+            [flag @ (0 | 1)] => Ok(flag == 1),
+            [other] => Err(misfit!("a boolean is {other}")),
+        }
+    }
+
+    pub(super) fn int(&mut self) -> Result<i32> {
+        let number = self.long()?;
+        i32::try_from(number).map_err(|_| misfit!("{number} is no int"))
+    }
+
+    /// The content of `bytes` or of a `fixed`.
+    pub(super) fn content(&mut self, one: &Type) -> Result<&'a [u8]> {
+        if let Kind::Fixed(size) = one.kind { self.take(size) } else { self.sized() }
+    }
+
+    pub(super) fn symbol<'b>(&mut self, symbols: &'b IndexSet<String>) -> Result<&'b str> {
+        let index = self.count()?;
+        symbols.get_index(index).map(String::as_str).ok_or_else(|| misfit!("the enum has no symbol {index}"))
     }
 
     fn leaf<const KEEP: bool>(&mut self, one: &Type) -> Result<Json> {
         match &one.kind {
-            Kind::Boolean => match self.array()? {
-                [flag @ (0 | 1)] => Ok(Json::Bool(flag == 1)),
-                [other] => Err(misfit!("a boolean is {other}")),
-            },
+            Kind::Boolean => self.boolean().map(Json::Bool),
             Kind::Int | Kind::Long => {
-                let number = self.long()?;
-                if matches!(one.kind, Kind::Int) && i32::try_from(number).is_err() {
-                    return Err(misfit!("{number} is no int"));
-                }
+                let number = if matches!(one.kind, Kind::Int) { self.int()?.into() } else { self.long()? };
                 Ok(keep::<KEEP>(|| {
                     let time = one.logical.filter(|_| !self.is_standard);
                     time.and_then(|time| time.show(number)).map_or_else(|| number.into(), Json::String)
@@ -304,16 +325,15 @@ impl<'a> Decoder<'a> {
             }
             Kind::String => self.string().map(|_| Json::Null),
             Kind::Bytes | Kind::Fixed(_) => {
-                let bytes = if let Kind::Fixed(size) = one.kind { self.take(size)? } else { self.sized()? };
+                let bytes = self.content(one)?;
                 let value = keep::<KEEP>(|| self.binary(one, bytes));
                 // A decimal's scale adds zeros.
                 self.room.take(value.as_number().map_or(0, |number| number.as_str().len())).map(|()| value)
             }
             Kind::Enum { symbols, .. } => {
-                let index = self.count()?;
-                let symbol = symbols.get_index(index).ok_or_else(|| misfit!("the enum has no symbol {index}"))?;
+                let symbol = self.symbol(symbols)?;
                 self.room.take(if KEEP { symbol.len() } else { 0 })?;
-                Ok(keep::<KEEP>(|| symbol.as_str().into()))
+                Ok(keep::<KEEP>(|| symbol.into()))
             }
             _ => Ok(Json::Null),
         }

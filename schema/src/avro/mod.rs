@@ -7,6 +7,7 @@ mod logical;
 mod parse;
 mod print;
 mod sample;
+pub(crate) mod typed;
 
 use std::ops::Index;
 use std::sync::OnceLock;

@@ -254,7 +254,8 @@ impl<'a> Loader<'a> {
             "string" => {
                 let pattern = place.read("pattern", "a string", Json::as_str)?.map(|source| self.pattern(source));
                 let length = place.counts("minLength", "maxLength")?;
-                Ok(Kind::String(Box::new(Text { length, pattern: pattern.transpose()? })))
+                let format = place.json.get("format").and_then(Json::as_str).map(str::to_owned);
+                Ok(Kind::String(Box::new(Text { length, pattern: pattern.transpose()?, format })))
             }
             "array" => self.array(place),
             "object" => self.object(place),

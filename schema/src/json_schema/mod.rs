@@ -13,6 +13,7 @@ mod numbers;
 mod pattern;
 mod sample;
 mod standard;
+pub(crate) mod typed;
 mod validate;
 
 use std::ops::Index;
@@ -82,6 +83,8 @@ struct Bounds {
 struct Text {
     length: Bounds,
     pattern: Option<Pattern>,
+    /// Only a column heeds it.
+    format: Option<String>,
 }
 
 struct Numeric {

@@ -20,6 +20,7 @@ mod strings;
 mod syntax;
 mod to_descriptor;
 mod tokens;
+pub(crate) mod typed;
 mod unmapped;
 
 use std::sync::OnceLock;

@@ -23,11 +23,18 @@ fn broken(error: impl std::fmt::Display) -> Error {
 }
 
 pub(super) fn decode(descriptor: MessageDescriptor, bytes: &[u8], room: Room) -> Result<Json> {
-    { room }.take(bytes.len() * Room::MESSAGE_FACTOR)?;
-    let message = DynamicMessage::decode(descriptor.clone(), bytes).or_else(|error| {
+    as_json(parse(descriptor, bytes, room)?, room)
+}
+
+pub(super) fn parse(descriptor: MessageDescriptor, bytes: &[u8], mut room: Room) -> Result<DynamicMessage> {
+    room.take(bytes.len() * Room::MESSAGE_FACTOR)?;
+    DynamicMessage::decode(descriptor.clone(), bytes).or_else(|error| {
         let readable = strings::made_readable(&descriptor, bytes, 0).ok_or_else(|| broken(error))?;
         DynamicMessage::decode(descriptor, readable.as_slice()).map_err(broken)
-    })?;
+    })
+}
+
+pub(super) fn as_json(message: DynamicMessage, room: Room) -> Result<Json> {
     match to_json(&message, &mut { room }) {
         Err(Error::Payload(_)) => unmapped::to_json(message, room),
         mapped => mapped,

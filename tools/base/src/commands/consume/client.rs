@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::ops::ControlFlow;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,10 +19,12 @@ use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::global::Global;
 use crate::progress::{self, Progress};
+use crate::registry::Registry;
 
 use super::Arguments;
 use super::decode::Decoder;
 use super::filter::RecordFilter;
+use super::parquet::Export;
 use super::show::{Message, Show};
 
 /// The longest wait of one poll. The output is written after each poll.
@@ -38,6 +41,7 @@ const OUTPUT_SIZE_BYTES: usize = 64 << 10;
 pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Result<(), Failure> {
     let overrides = Overrides::parse(&arguments.property)?;
     let filter = arguments.filter.open(global, &arguments.schemas.address, &overrides, arguments.schemas.context())?;
+    let export = arguments.parquet.as_deref().map(|path| export_to(path, global, arguments, &overrides)).transpose()?;
     let mut cluster = Cluster::connect_with(global, &overrides)?;
     let selection = select(&mut cluster, arguments)?;
     let partitions = selection.topics.iter().map(|topic| (topic.name.clone(), topic.partitions.len())).collect();
@@ -48,6 +52,7 @@ pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Res
         show,
         filter,
         decoder,
+        export,
         partitions,
         count: 0,
         size_bytes: 0,
@@ -59,8 +64,15 @@ pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Res
     let read = printer.run(&mut consumer);
     consumer.close().map_err(|error| Failure::from(error).context("cannot commit the group's offsets"))?;
     read?;
-    printer.check_whole()?;
+    let whole = printer.check_whole();
+    printer.export.map_or(Ok(()), |export| export.finish(global)).and(whole)?;
     printer.decoder.as_ref().map_or(Ok(()), Decoder::finish)
+}
+
+fn export_to(path: &Path, global: &Global, arguments: &Arguments, overrides: &Overrides) -> Result<Export, Failure> {
+    let schemas = &arguments.schemas;
+    let registry = (!arguments.filter.no_registry).then(|| Registry::open(global, &schemas.address, overrides));
+    Export::open(path, registry.transpose()?.map(|registry| Decoder::with(registry, schemas.context())))
 }
 
 fn consumer(
@@ -73,7 +85,7 @@ fn consumer(
     let mut base = Config {
         reset: arguments.group.is_some().then_some(arguments.from),
         skips_deleted: true,
-        until: Until { end: until.end || arguments.until_end, ..until },
+        until: Until { end: until.end || arguments.stops_at_end(), ..until },
         metadata_age_max: METADATA_AGE_MAX,
         ..Config::default()
     };
@@ -113,6 +125,8 @@ struct Printer<'a> {
     show: Show,
     filter: Option<RecordFilter>,
     decoder: Option<Decoder>,
+    /// It takes the records in place of stdout.
+    export: Option<Export>,
     /// Their number in each topic, at the start.
     partitions: BTreeMap<String, usize>,
     count: u64,
@@ -127,7 +141,7 @@ struct Printer<'a> {
 
 impl Printer<'_> {
     fn run(&mut self, consumer: &mut Consumer) -> Result<(), Failure> {
-        let mut progress = Progress::new("records", None, !io::stdout().is_terminal());
+        let mut progress = Progress::new("records", None, self.export.is_some() || !io::stdout().is_terminal());
         let mut note_due = Some(Instant::now() + QUIET_WAIT_MAX);
         while !(self.has_enough() || consumer.is_finished()) {
             let was_disconnected = consumer.is_disconnected();
@@ -150,7 +164,7 @@ impl Printer<'_> {
 
     /// A read up to an end is a copy, and its original may be deleted next.
     fn check_whole(&self) -> Result<(), Failure> {
-        let is_copy = self.arguments.until_end || self.arguments.until.is_some();
+        let is_copy = self.export.is_some() || self.arguments.until_end || self.arguments.until.is_some();
         match self.first_gap.as_ref().filter(|_| is_copy) {
             Some(gap) => Err(Failure::new(format!("the output is not the whole range: {gap}"))),
             None => Ok(()),
@@ -193,6 +207,17 @@ impl Printer<'_> {
             return Ok(());
         }
 
+        if let Some(export) = &mut self.export {
+            export.add(topic, partition, record)?;
+        } else {
+            self.render(topic, partition, record)?;
+        }
+        self.count += 1;
+        self.size_bytes += record.key.iter().chain(&record.value).map(|bytes| bytes.len() as u64).sum::<u64>();
+        Ok(())
+    }
+
+    fn render(&mut self, topic: &str, partition: i32, record: &Record) -> Result<(), Failure> {
         let topic_partitions = self.partitions.get(topic).copied();
         let mut message = Message { topic, partition, topic_partitions, record, decoded: None };
         message.decoded = self.decoder.as_mut().map(|decoder| decoder.decode(&message)).transpose()?;
@@ -200,8 +225,6 @@ impl Printer<'_> {
             Some(last) => last.2 = record.offset.0,
             None => self.unwritten.push((topic.to_owned(), partition, record.offset.0)),
         }
-        self.count += 1;
-        self.size_bytes += record.key.iter().chain(&record.value).map(|bytes| bytes.len() as u64).sum::<u64>();
         self.show.render(&message, &mut self.out);
         Ok(())
     }

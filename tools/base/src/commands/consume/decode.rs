@@ -30,10 +30,10 @@ const UNKNOWN_AGE_MAX: Duration = Duration::from_secs(5);
 #[command(next_help_heading = "Schemas")]
 pub(super) struct Options {
     /// Show keys and values as JSON, with the schemas that their ids or GUIDs name
-    #[arg(short, long, value_name = "PART", num_args = 0..=1, require_equals = true, default_missing_value = "both")]
+    #[arg(short, long, value_name = "PART", num_args = 0..=1, require_equals = true, default_missing_value = "both", conflicts_with = "no_registry")]
     decode: Option<Parts>,
     /// The registry's context in which the ids count
-    #[arg(long, value_name = "NAME", requires = "decode", value_parser = context_prefix)]
+    #[arg(long, value_name = "NAME", value_parser = context_prefix)]
     context: Option<String>,
     #[command(flatten)]
     pub(super) address: Address,
@@ -166,6 +166,11 @@ impl Decoder {
             Err(_) if may_be_integer => Part::default(),
             Err(error) => Part { schema: Some(Origin::of(framed.key)), json: None, error: Some(error) },
         })
+    }
+
+    /// The inner error says why there is no such schema.
+    pub(super) fn value_schema(&mut self, topic: &str, key: SchemaKey) -> Result<Result<Rc<Schema>, String>, Failure> {
+        self.schema(format!("{}{topic}-{}", self.context, Side::Value), key)
     }
 
     fn decoded(&self, schema: &Schema, framed: &Framed<'_>) -> thalweg_schema::Result<Part> {

@@ -24,9 +24,9 @@ pub struct Options {
     /// Only the records that match, as in the console's search: 'key = k-17 and value.amount > 100', or plain text
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
     filter: Option<String>,
-    /// Apply the filter to the stored bytes, also if they name a schema
-    #[arg(long, requires = "filter")]
-    no_registry: bool,
+    /// Take keys and values as bytes, also if they name a schema
+    #[arg(long)]
+    pub(super) no_registry: bool,
 }
 
 /// It decodes only the parts that the filter names, whatever the output shows.

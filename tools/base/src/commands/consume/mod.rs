@@ -4,8 +4,11 @@ mod client;
 mod decode;
 pub mod filter;
 mod format;
+mod parquet;
 mod show;
 pub mod start;
+
+use std::path::PathBuf;
 
 use clap::Args;
 use regex::Regex;
@@ -56,6 +59,9 @@ pub struct Arguments {
     /// Show keys and values in this encoding
     #[arg(long, value_enum, default_value_t)]
     bytes: Encoding,
+    /// Write the records to a new Parquet file, with a column for each field of their schemas. It stops at the present ends, unless --until or --count is given
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["regex", "group", "key", "format", "bytes", "decode"])]
+    parquet: Option<PathBuf>,
     /// Include the records of open and aborted transactions
     #[arg(long)]
     uncommitted: bool,
@@ -68,6 +74,13 @@ pub struct Arguments {
     filter: filter::Options,
 }
 
+impl Arguments {
+    /// A file needs an end.
+    const fn stops_at_end(&self) -> bool {
+        self.until_end || self.parquet.is_some() && self.until.is_none() && self.count.is_none()
+    }
+}
+
 fn whole_name(expression: &str) -> Result<Regex, Box<dyn std::error::Error + Send + Sync>> {
     crate::expression::parse(expression)?;
     Ok(Regex::new(expression).and_then(|_| Regex::new(&format!("^(?:{expression})$")))?)
@@ -76,6 +89,9 @@ fn whole_name(expression: &str) -> Result<Regex, Box<dyn std::error::Error + Sen
 pub fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     if global.json && (arguments.format.is_some() || arguments.key) {
         return Err(Failure::usage("--json has a format of its own").hint("leave out --format and --key"));
+    }
+    if arguments.parquet.is_some() && arguments.topics.len() > 1 {
+        return Err(Failure::usage("a Parquet file has one topic").hint("run the command for each"));
     }
     let show = show::Show::new(global.json, arguments);
     client::consume(global, arguments, show)

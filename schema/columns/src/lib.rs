@@ -1,0 +1,31 @@
+//! Records as the rows of a table (ADR 0091). `docs/applications/parquet.md` gives the mapping, which is a format.
+//!
+//! ```text
+//! schemas ─► Layout::adopt ─► columns with ids          records ─► typed values ─► Writer::push ─► Parquet
+//!                                  └──────────► Writer::new, Writer::route ───────────┘
+//! ```
+//!
+//! A file has one layout, so its writer begins after the layout has adopted every type of the file.
+//!
+//! **Invariant:** nothing here opens a file or reads a clock.
+
+mod layout;
+mod leaf;
+mod row;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use self::layout::Layout;
+pub use self::row::{Envelope, error_type, error_value};
+pub use self::writer::{Route, Writer};
+
+pub type Result<T> = std::result::Result<T, Error>;
+
+#[derive(thiserror::Error, Debug)]
+pub enum Error {
+    #[error("its schema would give the table more than {0} columns")]
+    TooManyColumns(usize),
+    #[error(transparent)]
+    Parquet(#[from] parquet::errors::ParquetError),
+}
