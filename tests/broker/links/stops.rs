@@ -259,6 +259,27 @@ fn a_source_that_has_gone_back_neither_tears_a_transaction_nor_moves_a_group() {
 }
 
 #[test]
+fn a_mirror_without_records_notices_its_sources_fork_by_the_epoch() {
+    let ((mut source, east), (mut node, west)) = (one(), one());
+    mirrored(&east, &west);
+    take_snapshot(&mut source);
+    east.write("orders", &numbers(100..105));
+    west.await_equal(&east, "orders", 0);
+    east.run("topic trim orders --before end");
+    becomes(0, || west.read("orders", 0).len());
+
+    // As in a recovery, the new records get an epoch that the lost ones did not have.
+    node.stop();
+    return_to_snapshot(&mut source);
+    east.read("orders", 0);
+    source.stop();
+    source.restart();
+    east.write("orders", &numbers(10..20));
+    node.restart();
+    west.says("link status", "orders-0: stopped: the source has other records at offset 10");
+}
+
+#[test]
 fn an_archive_keeps_its_records_when_the_source_has_deleted_up_to_the_fork() {
     let ((mut source, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);

@@ -43,6 +43,7 @@ fn a_stopped_partition_costs_a_healthy_topic_no_transaction() {
     await_cut_of(&west, "free");
     assert_eq!(cut_of(&west, "tied").unwrap().1.as_deref(), Some("broken"));
     drop((tying, apart));
+    west.refuses("link promote east --topics tied", "topic `broken`: it may share transactions");
     source.kill9();
 
     let plan: serde_json::Value = serde_json::from_str(&west.run("link failover east --dry-run --json")).unwrap();

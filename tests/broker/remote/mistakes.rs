@@ -323,5 +323,10 @@ fn a_topics_restore_heeds_the_denials_in_its_cut() {
     drop(node);
 
     let (_node, open) = one_with(in_dir(dir.path()));
-    open.refuses("topic restore salaries", "this cluster has no authorizer");
+    let clusters: serde_json::Value = serde_json::from_str(&open.run("remote clusters --json")).unwrap();
+    let other = clusters.as_array().unwrap().iter().find(|cluster| cluster["is_own"] == false).unwrap();
+    open.refuses(
+        &format!("topic restore salaries --cluster={}", other["folder"].as_str().unwrap()),
+        "this cluster has no authorizer",
+    );
 }

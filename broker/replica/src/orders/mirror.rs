@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use thalweg_messages::link::{End, Stage};
+use thalweg_protocol::LeaderEpoch;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_raft_types::Rewind;
 
@@ -52,6 +53,8 @@ pub struct Position {
     pub end: End,
     /// The batch before the end. Only [`Order::Follow`] reads it.
     pub last: Option<BatchHeader>,
+    /// The epoch of the last mirrored batch, also if that is deleted.
+    pub mirrored_epoch: LeaderEpoch,
     /// The topic's present policy includes compaction.
     pub is_compacted: bool,
     /// Records before this offset may have replaced earlier ones, also under an earlier policy.

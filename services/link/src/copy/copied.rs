@@ -7,7 +7,7 @@ use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::Moment;
 use thalweg_messages::link::set_aside;
 use thalweg_protocol::records::{DECOMPRESSED_SIZE_MAX_BYTES, Record, RecordError, batches};
-use thalweg_protocol::{KafkaOffset, ProducerId};
+use thalweg_protocol::{KafkaOffset, ProducerId, TimestampMs};
 
 use crate::limits::LARGE_FETCH_BYTES;
 use crate::remote::LATEST;
@@ -20,8 +20,8 @@ pub(super) const PRODUCER_HEADER: &str = "thalweg.producer";
 /// Only so many of the newest copies are read. An earlier one may be made again.
 const COPIES_READ_MAX: i64 = 200_000;
 
-/// The producers and the offsets of transactions' records.
-pub(super) type Copied = BTreeSet<(ProducerId, KafkaOffset)>;
+/// The producers, offsets and times of transactions' records. An earlier topic of the name can share the first two.
+pub(super) type Copied = BTreeSet<(ProducerId, KafkaOffset, TimestampMs)>;
 
 pub(super) async fn read(site: &impl Site, mirror: &str, partition: i32) -> Result<Copied> {
     let name = set_aside::name_for(mirror);
@@ -61,7 +61,9 @@ fn add(records: &[u8], partition: i32, copied: &mut Copied) -> Result<Option<i64
             let record = record?;
             let origin = number(&record, PRODUCER_HEADER).zip(number(&record, OFFSET_HEADER));
             if number(&record, PARTITION_HEADER) == Some(i64::from(partition)) {
-                copied.extend(origin.map(|(producer, offset)| (ProducerId(producer), KafkaOffset(offset))));
+                copied.extend(
+                    origin.map(|(producer, offset)| (ProducerId(producer), KafkaOffset(offset), record.timestamp)),
+                );
             }
         }
         next = Some(batch.header.next_offset().0);

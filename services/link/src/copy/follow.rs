@@ -11,6 +11,7 @@ use thalweg_client::offsets::Moment;
 use thalweg_client::{error_name, topic_name};
 use thalweg_messages::link::{Stage, Stop};
 use thalweg_model::metadata::{ClusterLevel, Mirror, MirrorPartition};
+use thalweg_protocol::records::is_filler;
 use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_replica::orders::mirror::{Append, Done, Order, Position};
 use tokio::sync::Notify;
@@ -22,6 +23,7 @@ use super::gaps;
 use super::lag::Gain;
 use super::trim::{Emptying, empty};
 use super::{Copier, Replica};
+use crate::node::Running;
 use crate::status::age_ms;
 use crate::{Error, Fetched, Resource, Result, SettingsError, Site, SourceCluster as _, Wanted};
 
@@ -32,6 +34,8 @@ pub(super) struct Route {
     pub(super) epoch: Option<i32>,
     pub(super) topic_id: Uuid,
     pub(super) skipping: Skipping,
+    /// The mirror was a writable topic before.
+    pub(super) has_returned: bool,
 }
 
 /// The records that a copy may do without, if its source has deleted them.
@@ -241,6 +245,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     let site = &copier.run.site;
     let link = &copier.run.link;
     let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
+    check_epoch(copier, replica, route, &position).await?;
     let is_first = replica.status.borrow().confirmed_epoch.is_none();
     let age = age_of_record(position.last.map(|last| last.max_timestamp.0), site.date_ms());
     if age != Duration::MAX {
@@ -352,6 +357,38 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         stream.state.replace(State::Fetching);
         copier.join_lane(route.broker, stream);
     }
+}
+
+/// Stops a mirror whose last epoch ends earlier at its source, which has then lost the records after that.
+///
+/// The cursor finds a fork by the mirror's last batch. That fails if either side has removed the batch.
+async fn check_epoch<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route, position: &Position) -> Result<()> {
+    let Running { source, link, .. } = &*copier.run;
+    let end = position.end.offset;
+    let last = position.last.filter(|last| !is_filler(last));
+    let has_same_policy = link.spec.follows.log_start && link.spec.follows.settings;
+    let epoch = match last {
+        Some(_) if has_same_policy && !position.is_compacted => return Ok(()),
+        Some(last) => last.leader_epoch,
+        // Its last records may be its own, which are not mirrored.
+        None if route.has_returned => return Ok(()),
+        None => position.mirrored_epoch,
+    };
+    if end == 0 || epoch == LeaderEpoch::NONE || route.epoch.is_none() {
+        return Ok(());
+    }
+
+    let topic = replica.source_of(copier, route)?;
+    let partition = topic.partitions.first().ok_or(Error::Moved)?;
+    let found = source.epoch_end(&topic.name, partition, epoch).await?;
+    let Some(fork) = found.map(|found| found.end.0).filter(|fork| *fork < end) else { return Ok(()) };
+
+    // A filler stands for deleted records of any epoch. The fetch reports a source that is shorter than the mirror.
+    let offsets = source_offsets(copier, replica, route).await?;
+    if offsets.end < end || last.is_none() && offsets.start >= end {
+        return Ok(());
+    }
+    Err(Stop::Diverged { offset: fork }.into())
 }
 
 /// Fails unless a mirror that may lack tombstones in `gap` can be emptied for a new copy.

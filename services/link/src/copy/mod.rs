@@ -212,7 +212,13 @@ impl<S: Site> Copier<S> {
         match topic.partitions.get(replica.index as usize).map(|it| (it.leader, it.leader_epoch)) {
             Some((Some(broker), epoch)) => {
                 let skipping = follow::Skipping::of(&topic.name, mirror, known);
-                Job::Follow(follow::Route { broker, epoch, topic_id: topic.id, skipping })
+                Job::Follow(follow::Route {
+                    broker,
+                    epoch,
+                    topic_id: topic.id,
+                    skipping,
+                    has_returned: mirror.has_returned,
+                })
             }
             // A partition that only the old site had stays empty after a failback.
             None if mirror.has_returned && known.may_skip_to < 0 => Job::Idle,

@@ -223,7 +223,7 @@ fn copies(
         let producer = batch.header.attributes.is_transactional().then(|| batch.header.producer_id.0.to_string());
         for record in batch.records(DECOMPRESSED_SIZE_MAX_BYTES)? {
             let record = record?;
-            if record.offset < from || copied.contains(&(batch.header.producer_id, record.offset)) {
+            if record.offset < from || copied.contains(&(batch.header.producer_id, record.offset, record.timestamp)) {
                 continue;
             }
             if built.len() == COPIES_AT_ONCE_MAX {

@@ -133,6 +133,10 @@ pub(super) async fn fail_over(
         findings.others.extend(cuts::of_selection(view, selection, cut));
     }
 
+    if selected.iter().any(is_unswitched) {
+        findings.forcible.extend(cuts::of_sibling(view));
+    }
+
     // A rehearsal of the whole link leaves an earlier failover of some topics as it is.
     let has_others = selected.iter().any(|seen| is_unswitched(seen) || seen.topic.is_in_rehearsal());
     if is_rehearsal

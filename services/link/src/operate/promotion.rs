@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_messages::link::{LeftBehind, LinkState, PartitionStatus, Problem, Stage, SwitchPlan, SwitchedTopic};
+use thalweg_messages::link::{Cut, LeftBehind, LinkState, PartitionStatus, Problem, Stage, SwitchPlan, SwitchedTopic};
 use thalweg_messages::loss::{Loss, LossKind};
 use thalweg_model::metadata::ClusterLevel;
 
-use super::losses::{Findings, groups, of_topic, retention, rules, transactions};
+use super::losses::{Findings, cuts, groups, of_topic, retention, rules, transactions};
 use super::{Move, Refusal, Switching, find};
 use crate::lead::inspect::inspect;
 use crate::lead::missing::{Listing, Missing};
 use crate::lead::plan::Skip;
 use crate::life::{Obstacle, Sight};
 use crate::status::{Seen, View};
-use crate::{Error, Result, Site, remote};
+use crate::{Error, Record, Result, Site, remote};
 
 pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_ms: u64) -> Result<SwitchPlan> {
     let Switching { request, view, selection, selected } = switching;
@@ -51,6 +51,11 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
         findings.others.extend(groups::unreadable(&source, view, &names).await);
         findings.others.extend(groups::unwritable(site, view, &request.accept).await);
         findings.others.extend(transactions::lasting(site, &source, view, &moving, &inspection).await?);
+        if let Some(selection) = selection.as_ref().filter(|_| link.has_cuts)
+            && let Some(cut) = Record::Cut.load::<Cut>(site, link.id).await?
+        {
+            findings.others.extend(cuts::of_selection(view, selection, &cut));
+        }
         findings.others.extend(rules::unenforced(site, &source, link).await);
         plan.notes.extend(switching.moved_groups(site).await.conflicts_with(&source, link).await);
     }

@@ -38,6 +38,8 @@ pub(crate) enum Split {
     NoUploads,
     #[error("its link or an earlier one takes no cuts, or ignores partitions, so these end at different moments")]
     NoLinkCuts,
+    #[error("two links copy from its source, and their mirrors end at different moments")]
+    SeveralLinks,
 }
 
 /// Release 0.4.0 noted a position for each transaction coordinator.

@@ -77,7 +77,14 @@ pub(in crate::operate) fn of_age(seen: &Seen<'_>, cut: Option<&MirrorCut>, silen
     Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))
 }
 
-/// The mirrors that stay, although commits have tied them to one that fails over.
+/// Another link copies from the same source, with cuts of its own.
+pub(in crate::operate) fn of_sibling(view: &View) -> Option<Loss> {
+    let sibling = &view.image.sibling_of(&view.link)?.spec.name;
+    let detail = "it copies from the same source, so transactions and groups that span both links may be incomplete";
+    Some(Loss::new(LossKind::SplitTransactions, format!("link {sibling}"), detail))
+}
+
+/// The mirrors that stay, although commits have tied them to one that is switched.
 pub(in crate::operate) fn of_selection(view: &View, selection: &Selection, cut: &Cut) -> Vec<Loss> {
     let Some(log) = &cut.tie_log else { return Vec::new() };
     let has_topic = |name: &String| selection.has(&view.link.mirror_name(name));
