@@ -129,6 +129,10 @@ pub enum AdminRequest {
     DeleteSchemas,
     Space(SpaceRequest),
     Usage(UsageRequest),
+    /// Those of these topics that are mirrors, and that the client may describe.
+    Mirrors {
+        topics: Vec<String>,
+    },
     /// Sets a consumer group's offsets, by topic and partition, and fences the members that read those topics.
     ResetGroup {
         group: String,
@@ -164,6 +168,7 @@ pub enum AdminReply {
     SpaceContents(SpaceContents),
     Space(Box<SpaceReport>),
     Usage(UsageReply),
+    Mirrors(Vec<String>),
     /// Kafka's error code, and the reason.
     Refused {
         code: i16,

@@ -30,12 +30,31 @@ fn a_link_carries_the_spaces_of_its_mirrors_and_replaces_none() {
 
     west.run("space delete bank");
     west.says("space list", "east");
+    west.run("space delete bank");
+    west.says("space list", "east");
     west.run("space alter bank --owner mine");
     east.run("space delete bank");
     east.run("space delete shop");
     eventually(|| Some(west.run("space list")).filter(|list| !list.contains("shop")).ok_or_else(String::new));
     assert!(west.run("space list").contains("mine"));
     assert!(west.run("topic list").contains("bank.loans"));
+}
+
+#[test]
+fn a_full_space_does_not_hold_up_a_failover() {
+    let (mut east_node, east) = one_with(options());
+    let (_west_node, west) = one_with(options());
+    east.run("topic create shop.orders");
+    let open = east.transactional("open");
+    crate::links::site::transact(&open, &["shop.orders"], "undecided", None).unwrap();
+    west.run("space create shop --max-bytes 1B");
+    west.mirror(&east);
+    west.await_cut();
+    west.says("space describe shop", "The space is full");
+
+    east_node.kill9();
+    west.run("link failover east");
+    assert_eq!(west.read("shop.orders.set-aside", 0), ["undecided"]);
 }
 
 #[test]

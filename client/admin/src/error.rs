@@ -45,6 +45,8 @@ pub enum Error {
     PartlyReset { done: Vec<Change>, error: thalweg_client::Error },
     #[error("group `{group}` has no dead-letter queue")]
     NoQueue { group: String },
+    #[error("topic `{topic}` is a mirror, so send the letters at the site that writes to it")]
+    RetryAtMirror { topic: String },
     #[error("the letters that are sent from partition {partition} would be too scattered to be remembered")]
     TooScattered { partition: i32 },
     #[error("partition {partition} of topic `{topic}` has no batch at offset {offset}")]

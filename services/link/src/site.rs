@@ -174,8 +174,6 @@ pub enum Subject {
     Quotas,
     /// A key is the JSON of a group and a setting's name.
     GroupSettings,
-    /// A key is a space's name, and a value its definition. The link writes them itself.
-    Spaces,
 }
 
 /// Values by key. Only [`Site::edit`] reads their meaning.

@@ -310,5 +310,5 @@ fn a_reset_that_one_group_refuses_prints_the_others() {
     let line = "group reset-offsets closed open --topic orders --shift-by 2 --execute";
     site.refuses(line, "cannot reset group `closed`");
     assert_eq!(["closed", "open"].map(|group| site.committed(group, "orders")), [Some(1), Some(3)]);
-    site.refuses(line, "the groups in the output are reset");
+    site.refuses(line, "the partitions in the output are reset");
 }

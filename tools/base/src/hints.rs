@@ -16,6 +16,7 @@ impl From<Error> for Failure {
             Error::Refused { code, .. } => plain.with_code(code),
             Error::Unsupported => plain.hint("this command needs a Thalweg broker at least as recent as `thalweg`"),
             Error::PartlyReset { error, .. } => error.into(),
+            Error::RetryAtMirror { .. } => plain.hint("`thalweg link status` names that site"),
             Error::NoQueue { group } => plain.hint(format!(
                 "name an earlier one with --queue, or set one: thalweg config set group {group} errors.deadletterqueue.topic.name=TOPIC"
             )),

@@ -66,6 +66,7 @@ pub async fn answer_as_balancer(host: &impl BalanceHost, request: &AdminRequest)
         | AdminRequest::DeleteSchemas
         | AdminRequest::Space(_)
         | AdminRequest::Usage(_)
+        | AdminRequest::Mirrors { .. }
         | AdminRequest::ResetGroup { .. }
         | AdminRequest::Release { .. }
         | AdminRequest::Refusing

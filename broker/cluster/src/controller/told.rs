@@ -46,8 +46,12 @@ fn told(command: &Command, image: &ClusterImage) -> Option<String> {
         Command::UnregisterBroker { node_id } => format!("node {node_id} unregistered"),
         Command::GoOnAlone { generation, .. } => format!("the metadata of node {} were kept", generation.node),
         Command::ChangeSecurity { change } => of_security(change),
-        Command::ChangeSpace { change: SpaceChange::Set { space } } => format!("space {} set", space.name),
-        Command::ChangeSpace { change: SpaceChange::Delete { name } } => format!("space {name} deleted"),
+        Command::ChangeSpace { change: SpaceChange::Set { space } | SpaceChange::Copy { space, .. } } => {
+            format!("space {} set", space.name)
+        }
+        Command::ChangeSpace { change: SpaceChange::Delete { name } | SpaceChange::DeleteCopy { name, .. } } => {
+            format!("space {name} deleted")
+        }
         _ => return None,
     })
 }

@@ -31,6 +31,7 @@ pub enum UsageQuestion {
 pub struct NodeUsage {
     /// Each with its topic and its user.
     pub accounts: Vec<(Uuid, String, Account)>,
+    /// A space's name is followed by `/` and its prefix.
     pub totals: Vec<Total>,
     pub activity: BTreeMap<Uuid, Activity>,
     pub writers: Writers,

@@ -74,11 +74,13 @@ impl ClusterImage {
             }
             Command::ChangeSecurity { change } => self.growth_of_security(change),
             Command::ChangeLink { change } => self.growth_of_links(change),
-            Command::ChangeSpace { change: SpaceChange::Set { space } } => {
+            Command::ChangeSpace { change: SpaceChange::Set { space } | SpaceChange::Copy { space, .. } } => {
                 of_space(space).saturating_sub(self.spaces.named(&space.name).map_or(0, |info| of_space(&info.space)))
             }
             Command::RegisterBroker { .. }
-            | Command::ChangeSpace { change: SpaceChange::Delete { .. } | SpaceChange::SetFull { .. } }
+            | Command::ChangeSpace {
+                change: SpaceChange::Delete { .. } | SpaceChange::DeleteCopy { .. } | SpaceChange::SetFull { .. },
+            }
             | Command::UnregisterBroker { .. }
             | Command::SetNodeState { .. }
             | Command::SetNodeFull { .. }

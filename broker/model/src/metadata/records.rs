@@ -122,6 +122,8 @@ pub enum ImageRecord {
         space: Space,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_full: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        link: Option<String>,
     },
     DeletedIncarnation {
         group: u64,
@@ -307,11 +309,11 @@ impl ClusterImage {
             .chain(moved.iter().map(|(name, &Moved { by, left })| ImageRecord::Moved { name: name.clone(), by, left }))
             .chain(remote.owner.map(|_| ImageRecord::Remote { remote: remote.clone() }))
             .chain(super::spared::records(spared))
-            .chain(
-                spaces
-                    .iter()
-                    .map(|info| ImageRecord::Space { space: Space::clone(&info.space), is_full: info.is_full }),
-            )
+            .chain(spaces.iter().map(|info| ImageRecord::Space {
+                space: Space::clone(&info.space),
+                is_full: info.is_full,
+                link: info.link.clone(),
+            }))
             .chain(deleted_incarnations)
     }
 
@@ -392,7 +394,7 @@ impl ClusterImage {
                 };
                 self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
-            ImageRecord::Space { space, is_full } => self.insert_space(space, is_full),
+            ImageRecord::Space { space, is_full, link } => self.insert_space(space, is_full, link),
             ImageRecord::Spared { items } => self.spared.extend(items),
             ImageRecord::DeletedIncarnation { group, incarnation } => {
                 self.deleted_incarnations.insert(GroupId(group), Incarnation(incarnation));

@@ -24,6 +24,16 @@ pub enum SpaceChange {
     Delete {
         name: String,
     },
+    /// Like `Set`, for a link. It is ignored unless the space is missing, or still as that link has left it.
+    Copy {
+        link: String,
+        space: Box<Space>,
+    },
+    /// Like `Delete`, under the same condition.
+    DeleteCopy {
+        link: String,
+        name: String,
+    },
     /// Records whether a space's records have reached this budget. It is ignored if the space has another one by now.
     SetFull {
         name: String,
@@ -39,6 +49,8 @@ pub struct SpaceInfo {
     /// The partitions of all its topics.
     pub partitions: usize,
     pub is_full: bool,
+    /// The link that has written it last, if no operator has since.
+    pub link: Option<String>,
 }
 
 /// By prefix.
@@ -113,6 +125,10 @@ impl Spaces {
 }
 
 impl SpaceInfo {
+    pub fn is_copy_of(&self, link: &str) -> bool {
+        self.link.as_deref() == Some(link)
+    }
+
     pub fn status(&self) -> SpaceStatus {
         SpaceStatus { space: Space::clone(&self.space), partitions: self.partitions as u64, is_full: self.is_full }
     }
@@ -183,11 +199,16 @@ impl ClusterImage {
 
     pub(super) fn change_space(&mut self, change: SpaceChange) -> Result<Outcome, Rejection> {
         match change {
-            SpaceChange::Set { space } => {
-                self.spaces.check_room_for(&space)?;
-                let previous = self.spaces.remove(&space.name);
-                let is_full = previous.is_some_and(|previous| previous.stays_full_as(&space));
-                self.insert_space(*space, is_full);
+            SpaceChange::Set { space } => self.set_space(*space, None)?,
+            SpaceChange::Copy { link, space } => {
+                if self.spaces.named(&space.name).is_none_or(|info| info.is_copy_of(&link)) {
+                    self.set_space(*space, Some(link))?;
+                }
+            }
+            SpaceChange::DeleteCopy { link, name } => {
+                if self.spaces.named(&name).is_some_and(|info| info.is_copy_of(&link)) {
+                    self.spaces.remove(&name);
+                }
             }
             SpaceChange::Delete { name } => _ = self.spaces.remove(&name),
             SpaceChange::SetFull { name, max_bytes, is_full } => {
@@ -202,9 +223,19 @@ impl ClusterImage {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn insert_space(&mut self, space: Space, is_full: bool) {
+    fn set_space(&mut self, space: Space, link: Option<String>) -> Result<(), Rejection> {
+        self.spaces.check_room_for(&space)?;
+        let previous = self.spaces.remove(&space.name);
+        let is_full = previous.is_some_and(|previous| previous.stays_full_as(&space));
+        self.insert_space(space, is_full, link);
+        Ok(())
+    }
+
+    pub(super) fn insert_space(&mut self, space: Space, is_full: bool, link: Option<String>) {
         let partitions = self.topics_in(&space).map(|topic| topic.partitions.len()).sum();
-        self.spaces.0.insert(space.prefix.as_str().into(), SpaceInfo { space: Arc::new(space), partitions, is_full });
+        self.spaces
+            .0
+            .insert(space.prefix.as_str().into(), SpaceInfo { space: Arc::new(space), partitions, is_full, link });
     }
 }
 
@@ -298,7 +329,9 @@ mod tests {
     fn a_partition_without_a_leader_frees_no_space() {
         let space = Arc::new(Space { max_bytes: Some(100), ..Space::named("shop") });
         let changes = |is_full, partitions, size_bytes| {
-            SpaceInfo { space: Arc::clone(&space), partitions: 2, is_full }.review(partitions, size_bytes).is_some()
+            SpaceInfo { space: Arc::clone(&space), partitions: 2, is_full, link: None }
+                .review(partitions, size_bytes)
+                .is_some()
         };
         assert_eq!([1, 2, 3].map(|partitions| changes(true, partitions, 99)), [false, true, false]);
         assert_eq!([1, 2, 3].map(|partitions| changes(false, partitions, 100)), [true, true, false]);

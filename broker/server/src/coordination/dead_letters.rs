@@ -132,7 +132,7 @@ impl Core {
         // Check for a leader before taking memory.
         self.peers.leader_of(info).node.ok_or(Undelivered::Failed(ErrorCode::LeaderNotAvailable))?;
         let size_max_bytes = self.config().topic_config(&queue.configs).max_message_bytes;
-        let copied = self.is_set_for(&hosted.key.group, COPY_RECORD).then_some(letters.next()).flatten();
+        let copied = self.has_setting(&hosted.key.group, COPY_RECORD, "true").then_some(letters.next()).flatten();
         let read_bytes = copied.map_or(0, |_| DEAD_LETTERS_READ_BYTES.max(self.batch_size_max_bytes(hosted.group)));
         let written_bytes = if copied.is_some() { size_max_bytes } else { size_max_bytes.min(letters.size_bytes()) };
         let _memory = self.coordination.shares.letters_memory.take(read_bytes + written_bytes).await;
@@ -146,9 +146,15 @@ impl Core {
                 let _turn = self.budgets.recompressions.take(1).await;
                 let letters = letters.clone();
                 let now = self.wall_clock();
-                let with_headers = self.is_set_for(&hosted.key.group, COPY_HEADERS);
-                let build =
-                    move || letters.round(Some(Copies { chunks: &chunks, until, with_headers }), size_max_bytes, now);
+                let with_headers = self.has_setting(&hosted.key.group, COPY_HEADERS, "true");
+                let reads_uncommitted = !self.has_setting(&hosted.key.group, "share.isolation.level", "read_committed");
+                let build = move || {
+                    letters.round(
+                        Some(Copies { chunks: &chunks, until, with_headers, reads_uncommitted }),
+                        size_max_bytes,
+                        now,
+                    )
+                };
                 unblock(build).await
             }
             None => letters.round(None, size_max_bytes, self.wall_clock()),
@@ -184,10 +190,10 @@ impl Core {
         }
     }
 
-    fn is_set_for(&self, group: &str, key: &str) -> bool {
+    fn has_setting(&self, group: &str, key: &str, value: &str) -> bool {
         let image = self.image();
         let text = image.group_configs.get(group).and_then(|own| own.get(key));
-        text.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+        text.is_some_and(|text| text.trim().eq_ignore_ascii_case(value))
     }
 
     /// Reads batches from `next` on, and returns them with their end offset. `None` if the log has none any more.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::ledger::Ledger;
+use super::ledger::{Ledger, Unsaved};
 
 const VERSION: u32 = 1;
 
@@ -82,6 +82,7 @@ pub(super) fn load(log_dirs: &[PathBuf], node_id: i32, now_ms: i64) -> Ledger {
         if !saved.is_final {
             ledger.note_gap(saved.saved_ms, now_ms, format!("node {node_id} did not stop cleanly"));
         }
+        ledger.note_unsaved(Unsaved::Figures);
     }
     if has_lost {
         ledger.note_loss(format!("node {node_id} could not read its accounts"), now_ms);

@@ -145,6 +145,9 @@ impl Books {
     }
 
     fn run(mut self, receiver: &Receiver<Message>, inbox: &Inbox, newest_image: &dyn Fn() -> Arc<ClusterImage>) {
+        // The file must not go on saying that the node has stopped cleanly.
+        self.save(self.node.clock.date().0, false);
+
         // The image of two looks ago. A core may still have tallies of topics that were deleted since.
         let mut older = Arc::<ClusterImage>::default();
         let mut turned_at = Instant::now();

@@ -15,4 +15,5 @@ mod tallies;
 mod tests;
 
 pub(crate) use self::keeper::{Inbox, Keeper};
+pub(crate) use self::ledger::{key_of, space_key};
 pub(crate) use self::tallies::{Sent, Tallies};

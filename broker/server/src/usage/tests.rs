@@ -62,7 +62,7 @@ fn a_period_has_its_days_and_a_topics_size_is_divided_among_its_writers() {
 
     let today = ledger.answer(&UsageQuestion::Totals { since_ms: NOON_MS, until_ms: NOON_MS + 1 }).totals;
     let row = |at: usize| (&*today[at].space, &*today[at].user, today[at].volume.written_bytes);
-    assert_eq!([row(0), row(1)], [("shop", "ann", 200), ("shop", "bob", 100)]);
+    assert_eq!([row(0), row(1)], [("shop/shop.", "ann", 200), ("shop/shop.", "bob", 100)]);
     assert_eq!(ledger.answer(&ALL_DAYS).totals[0].volume.written_bytes, 300);
 }
 
@@ -130,7 +130,7 @@ fn the_first_version_of_the_file_opens() {
             "accounts":{"ann":{"written_bytes":3,"read_bytes":4,"last_write_ms":2,"producer_ids":[7],
                 "clients":[{"id":"app","address":"10.0.0.1","seen_ms":2}],
                 "last_refusal":{"at_ms":2,"error":"INVALID_RECORD","reason":"why"}}}}},
-        "days":{"0":{"shop":{"ann":{"written_bytes":3,"read_bytes":4,"stored_byte_hours":0.5}}}},
+        "days":{"0":{"shop/shop.":{"ann":{"written_bytes":3,"read_bytes":4,"stored_byte_hours":0.5}}}},
         "nodes":{"1":"00000000-0000-0000-0000-000000000001"},
         "gaps":[{"from_ms":1,"until_ms":2,"cause":"why"}],"last_loss_ms":null,"evicted_until_ms":null}}"#;
     let dir = tempfile::tempdir().unwrap();

@@ -243,7 +243,11 @@ impl Change {
 
     /// Returns when all running nodes enforce the change.
     pub async fn apply(&self, brokers: &mut impl Brokers) -> Result<()> {
-        for rules in self.created.chunks(RULES_PER_REQUEST_MAX) {
+        // The broker judges each rule by itself, and a grant must not come without the denials before it.
+        let runs = self
+            .created
+            .chunk_by(|one, next| one.permission == Permission::Allow || next.permission != Permission::Allow);
+        for rules in runs.flat_map(|run| run.chunks(RULES_PER_REQUEST_MAX)) {
             create(brokers, rules).await?;
         }
         for rules in self.deleted.chunks(RULES_PER_REQUEST_MAX) {

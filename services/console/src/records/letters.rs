@@ -1,13 +1,13 @@
 //! A share group's dead letters: their list, and sending them back to their topics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use thalweg_admin::groups::retry::{self, Choice, Letter, Origin, Queue, Receipt, State, memory_of};
+use thalweg_admin::groups::retry::{Choice, Letter, Origin, Queue, Receipt, State, memory_of};
 use thalweg_messages::dead_letters::is_description;
-use thalweg_messages::loss::{ACCEPT_OPTION, LossKind};
+use thalweg_messages::loss::ACCEPT_OPTION;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::ErrorCode;
 use thalweg_text::files::Record;
@@ -186,6 +186,7 @@ struct Chosen {
     count: usize,
     size_bytes: u64,
     unsendable: usize,
+    may_be_aborted: bool,
     /// A limit has ended the choice.
     has_more: bool,
 }
@@ -230,14 +231,15 @@ async fn plan(visit: &Visit) -> Result<Plan<'_>> {
         }
     }
 
-    let losses = retry::losses(&mut visit.console.figures.client(), chosen.by_topic.keys().map(String::as_str)).await?;
+    let topics: Vec<&str> = chosen.by_topic.keys().map(String::as_str).collect();
+    let losses = queue.losses(&mut visit.console.figures.client(), &topics, chosen.may_be_aborted).await?;
     let command = Command::new("group retry")
         .operand(group)
         .option("--letter", form.list("letters")?)
         .option("--filter", form.get("filter"))
         .flag("--again", form.get("again").is_some())
         .flag("--keep-partition", form.get("keep-partition").is_some())
-        .option(ACCEPT_OPTION, (!losses.is_empty()).then_some(LossKind::RemovedRecords))
+        .option(ACCEPT_OPTION, losses.iter().map(|loss| loss.kind).collect::<BTreeSet<_>>())
         .flag("--execute", true);
     let targets = format::some(chosen.by_topic.keys().map(|topic| format!("`{topic}`")));
     let effects = [
@@ -290,6 +292,7 @@ async fn choose(visit: &Visit, queue: &mut Queue) -> Result<Chosen> {
             }
             visit.review.depends_on(&(letter.partition, letter.offset, &letter.origin.topic, letter.origin.offset));
             chosen.count += 1;
+            chosen.may_be_aborted |= letter.origin.may_be_aborted;
             chosen.size_bytes += size_bytes(&record);
             let receipt = queue.take(&letter);
             chosen.by_topic.entry(letter.origin.topic).or_default().push((record, receipt));

@@ -69,7 +69,6 @@ pub(super) async fn edit(client: &mut Client, subject: Subject, edits: &[Edit]) 
             }
             alter_groups(client, by_group).await
         }
-        Subject::Spaces => unreachable!("a link changes spaces by commands"),
     }
 }
 

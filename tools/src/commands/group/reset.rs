@@ -69,10 +69,13 @@ pub(crate) struct Arguments {
     export: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Reset {
     executed: bool,
     offsets: Vec<Change>,
+    /// Their commit has failed in a way that can still let it take effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    doubtful: Vec<Change>,
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -94,57 +97,59 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
     }
 
-    let (offsets, failure) = if arguments.execute {
+    let (reset, failure) = if arguments.execute {
         commit(&mut cluster, plans)
     } else {
-        (plans.into_iter().flat_map(|plan| plan.changes).collect(), None)
+        (Reset { offsets: plans.into_iter().flat_map(|plan| plan.changes).collect(), ..Reset::default() }, None)
     };
     if !arguments.execute && !arguments.export && !global.json {
         progress::note("nothing was changed: add --execute to commit these offsets");
     }
+    if !reset.doubtful.is_empty() && !global.json {
+        progress::note(format!(
+            "these offsets may have been committed, or may still be:\n{}",
+            csv(&reset.doubtful, true)
+        ));
+    }
 
-    if failure.is_none() || !offsets.is_empty() {
-        let reset = Reset { executed: arguments.execute, offsets };
+    if failure.is_none() || !reset.offsets.is_empty() || global.json && !reset.doubtful.is_empty() {
         let several = arguments.groups.len() > 1;
-        global.output().emit(&reset, |reset| if arguments.export { csv(reset, several) } else { text_of(reset) })?;
+        global
+            .output()
+            .emit(&reset, |reset| if arguments.export { csv(&reset.offsets, several) } else { text_of(reset) })?;
     }
     failure.map_or(Ok(()), Err)
 }
 
-/// Returns the changes that were made, and the first failure among the others.
-fn commit(cluster: &mut Cluster, plans: Vec<Plan>) -> (Vec<Change>, Option<Failure>) {
+/// Returns the changes that were made or may be, and the first failure.
+fn commit(cluster: &mut Cluster, plans: Vec<Plan>) -> (Reset, Option<Failure>) {
     let outcomes = block_on(reset::commit(cluster.brokers(), &plans));
-    let mut changes = Vec::new();
-    let mut doubtful = Vec::new();
+    let mut reset = Reset { executed: true, ..Reset::default() };
     let mut failure = None;
     for (plan, outcome) in plans.into_iter().zip(outcomes) {
         let Err(error) = outcome else {
-            changes.extend(plan.changes);
+            reset.offsets.extend(plan.changes);
             continue;
         };
 
         let (done, others): (Vec<Change>, Vec<Change>) =
             plan.changes.into_iter().partition(|change| is_done(change, &error));
-        changes.extend(done);
+        reset.offsets.extend(done);
         if !is_refusal(&error) {
-            doubtful.extend(others);
+            reset.doubtful.extend(others);
         }
         failure = failure.or(Some(Failure::from(error)));
     }
 
-    if !changes.is_empty() {
+    if !reset.offsets.is_empty() {
         failure = failure.map(|failure| failure.also("the partitions in the output are reset"));
     }
-    if !doubtful.is_empty() {
-        progress::note(format!(
-            "these offsets may have been committed, or may still be:\n{}",
-            csv(&Reset { executed: false, offsets: doubtful }, true)
-        ));
+    if !reset.doubtful.is_empty() {
         let advice =
-            "to repeat the reset, give the offsets above to --from-file; another --shift-by could move them twice";
-        failure = failure.map(|failure| failure.and_hint(advice));
+            "to repeat the reset, give the doubtful offsets to --from-file; another --shift-by could move them twice";
+        failure = failure.map(|failure| failure.hint(advice));
     }
-    (changes, failure)
+    (reset, failure)
 }
 
 fn is_done(change: &Change, error: &Error) -> bool {
@@ -154,12 +159,12 @@ fn is_done(change: &Change, error: &Error) -> bool {
 
 /// Whether the commit has certainly had no effect. One that has timed out can still succeed.
 fn is_refusal(error: &Error) -> bool {
-    match error {
-        Error::Client(error) | Error::PartlyReset { error, .. } => {
-            error.code().is_some_and(|code| !code.is_retriable() && code != ErrorCode::UnknownServerError)
-        }
-        _ => true,
-    }
+    let code = match error {
+        Error::Client(error) | Error::PartlyReset { error, .. } => error.code(),
+        Error::Refused { code, .. } => Some(*code),
+        _ => return true,
+    };
+    code.is_some_and(|code| !code.is_retriable() && code != ErrorCode::UnknownServerError)
 }
 
 /// A group that the list has missed would count as new, and lose its positions.
@@ -225,8 +230,8 @@ impl Arguments {
     }
 }
 
-fn csv(reset: &Reset, several: bool) -> String {
-    let rows = reset.offsets.iter().map(|change| Row {
+fn csv(offsets: &[Change], several: bool) -> String {
+    let rows = offsets.iter().map(|change| Row {
         group: several.then(|| change.group.clone()),
         topic: change.topic.clone(),
         partition: change.partition,

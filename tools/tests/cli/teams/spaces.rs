@@ -1,6 +1,11 @@
 //! `thalweg space`, and files that are confined to a space.
 
 use serde_json::json;
+use thalweg_client::topic_name;
+use thalweg_protocol::ErrorCode;
+use thalweg_protocol::messages::MetadataRequest;
+use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
+use thalweg_testkit::requests::wire::Client;
 use thalweg_testkit::{Options, eventually};
 
 use crate::support::{Site, add_user, assert_says, record, secured};
@@ -33,9 +38,17 @@ fn every_way_to_create_or_change_a_topic_obeys_its_space() {
         assert_says(site.run(line).failed(), &[sentence, "POLICY_VIOLATION"]);
     }
 
-    site.run("produce shop.implicit x").ok();
+    let ask_for = |name: &str, expected: ErrorCode| {
+        let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
+        let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);
+        eventually(|| {
+            let code = Client::connect(site.broker.bootstrap()).ask(12, &request).topics[0].error_code;
+            (code == expected.code()).then_some(()).ok_or_else(|| code.to_string())
+        });
+    };
+    ask_for("shop.implicit", ErrorCode::None);
     assert_says(&site.run("topic describe shop.implicit").ok(), &["2 partitions", "retention.ms=1000000"]);
-    assert_says(site.run("produce shop.beyond x").failed(), &["POLICY_VIOLATION"]);
+    ask_for("shop.beyond", ErrorCode::PolicyViolation);
     site.run("topic create other -p 20 -c retention.ms=-1").ok();
 
     let described = site.run("space describe shop --json").json();
@@ -65,7 +78,7 @@ fn protection_refuses_deletions_until_it_is_lifted() {
     }
 
     site.run("space alter shop --unprotect").ok();
-    for line in deletions.into_iter().chain(["space delete shop"]) {
+    for line in deletions.into_iter().rev().chain(["space delete shop"]) {
         site.run(line).ok();
     }
     assert_eq!(site.run("space list --json").json()["spaces"], json!([]));
@@ -137,6 +150,7 @@ fn a_tenants_file_changes_and_prunes_only_in_its_space() {
     assert_eq!(operator.pipe(file, "apply - --prune --profile shop").ok(), "nothing to change\n");
     let of_operators = "{spaces: {hidden: {}}, topics: {orders: {}, payments: {}}}";
     assert_eq!(operator.pipe(of_operators, "apply - --prune").ok(), "nothing to change\n");
+    assert_says(operator.pipe("spaces: {shop: {prefix: store.}}", "apply -").failed(), &["would leave space `shop`"]);
     operator.run("topic alter shop.new --unset retention.ms --profile shop").ok();
     assert!(!operator.run("topic describe shop.new").ok().contains("retention.ms"));
 

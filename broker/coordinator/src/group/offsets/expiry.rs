@@ -1,6 +1,7 @@
 //! Offsets expire `offsets.retention.minutes` after their group was last used (KIP-211). An empty group is deleted with
 //! its last offset.
 
+use thalweg_messages::dead_letters::{MEMORY_SUFFIX, MEMORY_TAG};
 use thalweg_model::limits::Limit;
 use thalweg_protocol::TimestampMs;
 
@@ -69,7 +70,9 @@ impl Group {
                 // An in-flight commit renews the offset, and an open transaction may too.
                 let renewed =
                     self.offsets_in_flight.contains_key(&(topic.clone(), *index)) || self.pending.has(topic, *index);
-                if !subscribed && !renewed && offset.is_expired(base, retention_ms, now) {
+                // It must last as long as its queue's letters, also at another site, where no commit names its retention.
+                let is_memory = self.id.ends_with(MEMORY_SUFFIX) && offset.metadata.starts_with(MEMORY_TAG);
+                if !subscribed && !renewed && !is_memory && offset.is_expired(base, retention_ms, now) {
                     gone.push((topic.clone(), *index));
                 } else {
                     kept = true;

@@ -32,6 +32,8 @@ pub struct Copies<'a> {
     pub until: i64,
     /// A copy keeps the record's own headers.
     pub with_headers: bool,
+    /// The group also gets the records of aborted transactions.
+    pub reads_uncommitted: bool,
 }
 
 /// Undeliverable records whose dead letters are not written yet, in offset order.
@@ -56,6 +58,8 @@ struct Growing<'a> {
     builder: BatchBuilder,
     size_max_bytes: usize,
     with_headers: bool,
+    /// The batch that is being copied may be aborted.
+    is_doubtful: bool,
     now: TimestampMs,
     is_full: bool,
     written: Vec<(i64, i64)>,
@@ -101,6 +105,7 @@ impl Letters {
             builder: BatchBuilder::new(),
             size_max_bytes,
             with_headers: copies.is_some_and(|copies| copies.with_headers),
+            is_doubtful: false,
             now,
             is_full: false,
             written: Vec::new(),
@@ -130,6 +135,7 @@ impl Letters {
             // The records of an unreadable batch are reported without copies.
             let size_max_bytes = DEAD_LETTERS_DECOMPRESSED_MAX_BYTES.max(round.size_max_bytes);
             let Ok(body) = batch.decompressed(size_max_bytes) else { continue };
+            round.is_doubtful = copies.reads_uncommitted && batch.header.attributes.is_transactional();
             for record in RecordRefs::new(&batch.header, &body).flatten() {
                 self.describe(record.offset.0, round)?;
                 if self.next() == Some(record.offset.0) && !round.is_full {
@@ -182,6 +188,7 @@ impl Growing<'_> {
         // A producer must not choose where a retry sends its record.
         let own = copy.iter().filter(|_| self.with_headers).flat_map(RecordRef::headers);
         let own = own.filter(|(name, _)| !header::is_description(name));
+        let own = own.chain(self.is_doubtful.then_some((header::ISOLATION.as_bytes(), Some(&b"read_uncommitted"[..]))));
 
         let headers_bytes: usize = own.clone().chain(description).map(header_size_bytes).sum();
         let copied_bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
@@ -302,14 +309,15 @@ mod tests {
     fn copies_are_of_the_records_that_are_left() {
         // 3 and 4 are compacted away, 8 and 9 were not read yet.
         let chunks = [read(0, 3, 0, Compression::Zstd), read(5, 3, 0, Compression::None)];
-        let copies = Copies { chunks: &chunks, until: 8, with_headers: false };
+        let copies = Copies { chunks: &chunks, until: 8, with_headers: false, reads_uncommitted: false };
         let Round { batch, written, rest } = letters(&[(1, 3), (6, 9)]).round(Some(copies), ROOM, NOW).unwrap();
         let copied = |offset: i64| (offset, Some(offset.to_string()));
         assert_eq!(said(&batch), [copied(1), copied(2), (3, None), copied(6), copied(7)]);
         assert_eq!((written, rest.rest()), (vec![(1, 3), (6, 7)], vec![(8, 9)]));
         // Nothing could be read: it goes on all the same.
-        let Round { batch, rest, .. } =
-            rest.round(Some(Copies { chunks: &[], until: 0, with_headers: false }), ROOM, NOW).unwrap();
+        let Round { batch, rest, .. } = rest
+            .round(Some(Copies { chunks: &[], until: 0, with_headers: false, reads_uncommitted: false }), ROOM, NOW)
+            .unwrap();
         assert_eq!((said(&batch), rest.next()), (vec![(8, None)], Some(9)));
     }
 
@@ -318,7 +326,11 @@ mod tests {
         let copied = |size| {
             let chunks = [read(0, 2, size, Compression::Zstd)];
             let round = letters(&[(0, 1)])
-                .round(Some(Copies { chunks: &chunks, until: 2, with_headers: false }), 1 << 20, NOW)
+                .round(
+                    Some(Copies { chunks: &chunks, until: 2, with_headers: false, reads_uncommitted: false }),
+                    1 << 20,
+                    NOW,
+                )
                 .unwrap();
             said(&round.batch).iter().filter(|(_, value)| value.is_some()).count()
         };
@@ -332,7 +344,7 @@ mod tests {
         let mut rest = letters(&[(0, 2)]);
         let mut seen = Vec::new();
         while rest.next().is_some() {
-            let copies = Copies { chunks: &chunks, until: 3, with_headers: false };
+            let copies = Copies { chunks: &chunks, until: 3, with_headers: false, reads_uncommitted: false };
             let Round { batch, rest: after, .. } = rest.round(Some(copies), 800, NOW).unwrap();
             seen.extend(said(&batch));
             rest = after;
@@ -348,7 +360,7 @@ mod tests {
         let chunks = [builder.build().unwrap().freeze()];
 
         for (with_headers, first, count) in [(true, "trace", 7), (false, header::TOPIC, 6)] {
-            let copies = Copies { chunks: &chunks, until: 1, with_headers };
+            let copies = Copies { chunks: &chunks, until: 1, with_headers, reads_uncommitted: false };
             let round = letters(&[(0, 0)]).round(Some(copies), ROOM, NOW).unwrap();
             let batch = BatchView::first(&round.batch).unwrap();
             let body = batch.decompressed(ROOM).unwrap();

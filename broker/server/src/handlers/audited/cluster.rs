@@ -49,6 +49,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         AdminRequest::Nodes
         | AdminRequest::Space(_)
         | AdminRequest::Usage(_)
+        | AdminRequest::Mirrors { .. }
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
         | AdminRequest::Pinned

@@ -164,7 +164,10 @@ async fn audited(context: &Context, Admitted { entry, request }: Admitted) -> Re
 fn authorize(view: &View, request: &AdminRequest) -> Result<(), ErrorCode> {
     view.check_cluster(match *request {
         // Each of its items is authorized by itself.
-        AdminRequest::Spared(_) | AdminRequest::Usage(_) | AdminRequest::ResetGroup { .. } => return Ok(()),
+        AdminRequest::Spared(_)
+        | AdminRequest::Usage(_)
+        | AdminRequest::Mirrors { .. }
+        | AdminRequest::ResetGroup { .. } => return Ok(()),
         AdminRequest::Space(ref request) => match teams::spaces::operation(request) {
             Some(operation) => operation,
             None => return Ok(()),
@@ -231,6 +234,9 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Spared(request) => spared::answer(context, request).await,
         AdminRequest::Space(request) => teams::spaces::answer(context, request).await,
         AdminRequest::Usage(request) => teams::usage::answer(context, request).await.map(AdminReply::Usage),
+        AdminRequest::Mirrors { topics } => {
+            Ok(AdminReply::Mirrors(context.compute(topics.len(), |view| teams::mirrors_among(view, topics)).await))
+        }
         AdminRequest::ResetGroup { group, offsets } => {
             teams::resets::answer(context, group, offsets).await.map(|()| AdminReply::Done)
         }

@@ -70,7 +70,9 @@ impl Plan {
             .and_then(|topic| may_write(context, topic).then_some(topic).ok_or(ErrorCode::InvalidTopicException));
         let validated = topic.ok().and_then(|topic| Some((topic, SchemaRules::of(&topic.configs)?)));
 
+        // A link's switch must be able to set records aside.
         let why_full = topic.ok().and_then(|topic| image.spaces.of(&topic.name)?.why_full());
+        let why_full = why_full.filter(|_| !context.client.is_service_itself());
         if matches!(topic, Err(ErrorCode::TopicAuthorizationFailed)) {
             let denied = if by_id { image.topic_by_id(results.topic_id) } else { image.topic(&results.name) };
             account_refusal(

@@ -27,3 +27,9 @@ fn may_see(view: &View, space: &Space, operation: Operation) -> bool {
     let any_topic = format!("{}*", space.prefix);
     view.is_allowed_to_cluster(Operation::Describe) || view.is_allowed(operation, ResourceType::Topic, &any_topic)
 }
+
+pub(super) fn mirrors_among(view: &View, mut names: Vec<String>) -> Vec<String> {
+    let is_mirror = |name: &str| view.image.topic(name).is_some_and(|topic| topic.active_mirror().is_some());
+    names.retain(|name| is_mirror(name) && view.is_allowed(Operation::Describe, ResourceType::Topic, name));
+    names
+}

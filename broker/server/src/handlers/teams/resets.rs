@@ -22,10 +22,11 @@ pub(crate) type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
 pub(crate) async fn answer(context: &Context, group: String, offsets: Offsets) -> Result<(), Refused> {
     let reset = |context: Context| async move {
+        let name = group.clone();
         let planning = move |view: &View| (plan(view, &group, &offsets), running_reset_entries(&group, &offsets));
         let (planned, entries) = context.apart(planning).await;
         let outcome = match planned {
-            Ok(reset) => reset_group(&context.core, reset).await.map_err(explain),
+            Ok(reset) => reset_group(&context.core, reset).await.map_err(|code| explain(&name, code)),
             Err(refused) => Err(refused),
         };
 
@@ -67,9 +68,11 @@ fn plan(view: &View, group: &str, offsets: &Offsets) -> Result<GroupReset, Refus
     Ok(GroupReset::new(&view.image, group, false, &positions))
 }
 
-fn explain(code: ErrorCode) -> Refused {
+fn explain(group: &str, code: ErrorCode) -> Refused {
     match code {
         ErrorCode::GroupIdNotFound => Refused::new(code, "It is a share group, whose members must stop for a reset."),
-        code => code.into(),
+        code => {
+            Refused::new(code, format!("The coordinator of group `{}` has not confirmed the reset.", Quoted(group)))
+        }
     }
 }

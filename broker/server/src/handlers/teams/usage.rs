@@ -3,8 +3,10 @@
 //! DESCRIBE_CONFIGS on a topic shows all its accounts, and DESCRIBE only the client's own.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use thalweg_cluster::question::usage::{Activity, UsageQuestion, Writers};
+use thalweg_messages::space::Space;
 use thalweg_messages::usage::{
     Account, DAY_MS, TOPICS_PER_REQUEST_MAX, TopicAccount, Total, UnusedTopic, UsageReply, UsageRequest, Volume,
 };
@@ -17,6 +19,7 @@ use super::{check_level, may_see};
 use crate::accounting::{self, Answers};
 use crate::refused::Refused;
 use crate::request::{Context, View};
+use crate::usage::{key_of, space_key};
 
 pub(crate) async fn answer(context: &Context, request: UsageRequest) -> Result<UsageReply, Refused> {
     check_level(&context.core.image())?;
@@ -85,24 +88,40 @@ fn sum_accounts(view: &View, answers: Answers) -> UsageReply {
 }
 
 fn totals(view: &View, answers: Answers) -> UsageReply {
-    let reply = without_figures(&answers);
+    let mut reply = without_figures(&answers);
     let sees_all = view.is_allowed_to_cluster(Operation::Describe);
-    let open = view.image.spaces.iter().filter(|info| may_see(view, &info.space, Operation::DescribeConfigs));
-    let open: BTreeSet<&str> = open.map(|info| info.space.name.as_str()).collect();
+    let open = view.image.spaces.iter().filter(|info| !sees_all && is_open(view, &info.space));
+    let open: BTreeSet<String> = open.map(|info| key_of(&info.space)).collect();
 
     let mut sums: BTreeMap<(String, String), Total> = BTreeMap::new();
+    let mut has_own_part = false;
     let stored = stored_totals(view, &answers);
-    for total in answers.of_nodes.into_iter().flat_map(|usage| usage.totals).chain(stored) {
-        if !(sees_all || open.contains(total.space.as_str()) || total.user == view.principal.name) {
-            continue;
+    for mut total in answers.of_nodes.into_iter().flat_map(|usage| usage.totals).chain(stored) {
+        if !sees_all && !open.contains(&total.space) {
+            if total.user != view.principal.name {
+                continue;
+            }
+            has_own_part = true;
         }
+        total.space.truncate(total.space.find('/').unwrap_or_default());
         let add = |sum: &mut Total| {
             sum.volume += total.volume;
             sum.stored_bytes += total.stored_bytes;
         };
         sums.entry((total.space.clone(), total.user.clone())).and_modify(add).or_insert(total);
     }
+    if has_own_part {
+        reply
+            .gaps
+            .push("Where your rights do not cover a whole space, the figures have only your own usage.".to_owned());
+    }
     UsageReply { totals: sums.into_values().collect(), ..reply }
+}
+
+/// Whether the client may see the accounts of all the space's topics. A denial can take one out of its prefix.
+fn is_open(view: &View, space: &Space) -> bool {
+    let may = |topic: &Arc<Topic>| view.is_allowed(Operation::DescribeConfigs, ResourceType::Topic, &topic.name);
+    may_see(view, space, Operation::DescribeConfigs) && view.image.topics_in(space).all(may)
 }
 
 /// The present size of each topic, divided among its writers.
@@ -114,7 +133,7 @@ fn stored_totals(view: &View, answers: &Answers) -> Vec<Total> {
         let size_bytes @ 1.. = known.map(|activity| activity.stored_bytes).sum() else { continue };
         for (user, stored_bytes) in writers.shares(topic.id, size_bytes) {
             totals.push(Total {
-                space: space_name(view, topic),
+                space: space_key(&view.image, topic),
                 user: user.to_owned(),
                 volume: Volume::default(),
                 stored_bytes,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use thalweg_cluster::question::usage::{Activity, Writers};
+use thalweg_messages::space::Space;
 use thalweg_messages::usage::{Account, DAY_MS, Volume};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Topic};
 use thalweg_raft_types::GroupId;
@@ -86,7 +87,7 @@ impl Ledger {
         self.progress.unsaved = Unsaved::Nothing;
     }
 
-    fn note_unsaved(&mut self, unsaved: Unsaved) {
+    pub(super) fn note_unsaved(&mut self, unsaved: Unsaved) {
         self.progress.unsaved = self.progress.unsaved.max(unsaved);
     }
 
@@ -151,7 +152,7 @@ impl Ledger {
             if tally.written_bytes > 0 || tally.read_bytes > 0 {
                 let volume =
                     Volume { written_bytes: tally.written_bytes, read_bytes: tally.read_bytes, ..Volume::default() };
-                self.add_volume(space_name(image, topic), &tally.client.user, volume, now_ms);
+                self.add_volume(&space_key(image, topic), &tally.client.user, volume, now_ms);
             }
             if image.level >= ClusterLevel::SAFEGUARDS && image.names.contains_key(&topic.id) {
                 self.add_to_account(topic.id, tally, now_ms);
@@ -207,7 +208,7 @@ impl Ledger {
             let Some(topic) = image.topic_by_id(id) else { continue };
             for (user, share) in writers.shares(id, stored_bytes) {
                 let volume = Volume { stored_byte_hours: share as f64 * hours, ..Volume::default() };
-                self.add_volume(space_name(image, topic), user, volume, now_ms);
+                self.add_volume(&space_key(image, topic), user, volume, now_ms);
             }
         }
     }
@@ -231,9 +232,13 @@ fn topic_of(image: &ClusterImage, group: GroupId) -> Option<&Topic> {
     image.topic(name).map(|topic| &**topic).filter(|topic| !topic.internal)
 }
 
-/// Empty outside all spaces.
-fn space_name<'a>(image: &'a ClusterImage, topic: &Topic) -> &'a str {
-    image.spaces.of(&topic.name).map_or("", |info| &info.space.name)
+/// The space's name and prefix, because a name can pass to another team. Empty outside all spaces.
+pub(crate) fn space_key(image: &ClusterImage, topic: &Topic) -> String {
+    image.spaces.of(&topic.name).map(|info| key_of(&info.space)).unwrap_or_default()
+}
+
+pub(crate) fn key_of(space: &Space) -> String {
+    format!("{}/{}", space.name, space.prefix)
 }
 
 /// Allocates the key only for a new entry.

@@ -15,6 +15,7 @@ use thalweg_client::metadata::Topic;
 use thalweg_client::offsets::Moment;
 use thalweg_client::producer::partition_for_key;
 use thalweg_client::{Brokers, To, check, check_with_message, text, topic_name};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::dead_letters::{self as header, QUEUE_SETTING};
 use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -23,7 +24,7 @@ use thalweg_protocol::messages::{DescribeConfigsRequest, GroupId, OffsetCommitRe
 
 use self::sent::{METADATA_BYTES_MAX, SentOffsets};
 use super::committed;
-use crate::{Error, Result, scope, topic_settings};
+use crate::{Error, Result, nodes, scope, topic_settings};
 
 /// Kafka's `ConfigResource.Type`.
 const GROUP_RESOURCE: i8 = 32;
@@ -40,6 +41,8 @@ pub struct Origin {
     pub partition: i32,
     pub offset: i64,
     pub reason: String,
+    /// It belongs to a transaction, and the group also reads aborted ones.
+    pub may_be_aborted: bool,
 }
 
 /// A record of the queue that describes itself as a dead letter.
@@ -92,20 +95,7 @@ pub struct Receipt {
 
 /// The group whose offsets remember the sent letters.
 pub fn memory_of(group: &str) -> String {
-    format!("{group}.retries")
-}
-
-/// The losses of letters that go back to these topics. Without the right to read a topic's settings, none is known.
-pub async fn losses(brokers: &mut impl Brokers, topics: impl Iterator<Item = &str>) -> Result<Losses> {
-    let mut losses = Losses::default();
-    for topic in topics {
-        let settings = topic_settings::if_allowed(brokers, topic, &["cleanup.policy"]).await?;
-        if settings.values().any(|policy| policy.contains("compact")) {
-            let detail = "it is compacted, so a letter replaces the newer records of its key";
-            losses.push(Loss::new(LossKind::RemovedRecords, format!("topic {topic}"), detail));
-        }
-    }
-    Ok(losses)
+    format!("{group}{}", header::MEMORY_SUFFIX)
 }
 
 impl Origin {
@@ -119,6 +109,7 @@ impl Origin {
             partition: get(header::PARTITION)?.parse().ok().filter(|partition| *partition >= 0)?,
             offset: get(header::OFFSET)?.parse().ok()?,
             reason: format!("{:.200}", get(header::MESSAGE).unwrap_or_default()),
+            may_be_aborted: get(header::ISOLATION).is_some(),
         })
     }
 }
@@ -238,6 +229,36 @@ impl Queue {
     pub fn partition_of_key(&self, origin: &Origin, key: &[u8]) -> Option<i32> {
         let count = self.sources.get(&origin.topic).filter(|count| **count > 0)?;
         i32::try_from(partition_for_key(key, *count)).ok()
+    }
+
+    /// The losses of letters that go back to these topics. Without the right to read a topic's settings, it is taken
+    /// for one that is not compacted.
+    ///
+    /// Fails at a mirror. The memory follows its queue between the sites, so it must be written where both are writable.
+    pub async fn losses(&self, brokers: &mut impl Brokers, topics: &[&str], may_be_aborted: bool) -> Result<Losses> {
+        let names = topics.iter().copied().chain([self.topic.name.as_str()]).map(str::to_owned).collect();
+        match nodes::call_thalweg(brokers, &AdminRequest::Mirrors { topics: names }).await {
+            Ok(AdminReply::Mirrors(mirrors)) if let Some(topic) = mirrors.first().cloned() => {
+                return Err(Error::RetryAtMirror { topic });
+            }
+            Ok(_) | Err(Error::Unsupported) => {}
+            Err(error) => return Err(error),
+        }
+
+        let mut losses = Losses::default();
+        for topic in topics {
+            let settings = topic_settings::if_allowed(brokers, topic, &["cleanup.policy"]).await?;
+            if settings.values().any(|policy| policy.contains("compact")) {
+                let detail = "it is compacted, so a letter replaces the newer records of its key";
+                losses.push(Loss::new(LossKind::RemovedRecords, format!("topic {topic}"), detail));
+            }
+        }
+        if may_be_aborted {
+            let detail =
+                "it lacks share.isolation.level=read_committed, so a letter may be part of an aborted transaction";
+            losses.push(Loss::new(LossKind::SplitTransactions, format!("group {}", self.group), detail));
+        }
+        Ok(losses)
     }
 
     /// Fails if these letters could not be remembered. It writes the memory as it is, to prove the right to that.

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::ops::Range;
 
-const TAG: &str = "retried";
+use thalweg_messages::dead_letters::MEMORY_TAG as TAG;
+
 /// Kafka's default for `offset.metadata.max.bytes`.
 pub(super) const METADATA_BYTES_MAX: usize = 4096;
 

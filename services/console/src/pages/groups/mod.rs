@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use thalweg_admin::groups::lag::{GroupLag, PartitionLag, of_described};
 use thalweg_admin::groups::members::{self, Described, Member};
-use thalweg_admin::groups::{self, Listed, retry};
+use thalweg_admin::groups::{self, Listed};
 use thalweg_admin::lists::only;
 use thalweg_client::Brokers as _;
 use thalweg_client::coordinator::Key;

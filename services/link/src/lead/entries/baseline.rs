@@ -23,7 +23,6 @@ const fn prefix(subject: Subject) -> &'static str {
         Subject::Rules => "rule:",
         Subject::Quotas => "quota:",
         Subject::GroupSettings => "group:",
-        Subject::Spaces => "space:",
     }
 }
 
@@ -59,7 +58,7 @@ impl Baseline {
         }
     }
 
-    pub(super) fn of(&self, subject: Subject) -> impl Iterator<Item = (&str, Option<&String>)> {
+    fn of(&self, subject: Subject) -> impl Iterator<Item = (&str, Option<&String>)> {
         self.0.iter().filter_map(move |(key, value)| Some((key.strip_prefix(prefix(subject))?, value.as_ref())))
     }
 

@@ -29,9 +29,10 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
         } else if !lead.has_mirror(|stage| stage == Stage::Sealed)
             && lead.current().is_some_and(|link| link.state != LinkState::Promoted)
         {
-            for subject in [Subject::Rules, Subject::Quotas, Subject::GroupSettings, Subject::Spaces] {
+            for subject in [Subject::Rules, Subject::Quotas, Subject::GroupSettings] {
                 lead.tell(problem_with(subject), None);
             }
+            lead.tell(Problem::Spaces, None);
             lead.tell(Problem::Misfits, None);
         }
         lead.rest(began, SETTINGS_INTERVAL).await;
@@ -43,28 +44,29 @@ const fn problem_with(subject: Subject) -> Problem {
         Subject::Rules => Problem::Rules,
         Subject::Quotas => Problem::Quotas,
         Subject::GroupSettings => Problem::GroupSettings,
-        Subject::Spaces => Problem::Spaces,
     }
 }
 
 /// One round. Returns a failure that a repetition may avoid.
 pub(super) async fn follow<S: Site>(lead: &Lead<S>) -> Option<String> {
     let follows = lead.link.spec.follows;
-    let subjects = [
-        (Subject::Rules, follows.rules),
-        (Subject::Quotas, follows.quotas),
-        (Subject::GroupSettings, follows.offsets),
-        (Subject::Spaces, follows.settings),
-    ];
+    let subjects =
+        [(Subject::Rules, follows.rules), (Subject::Quotas, follows.quotas), (Subject::GroupSettings, follows.offsets)];
     let known = &mut *lead.baseline.lock().await;
 
     let mut passing = None;
-    for (subject, _) in subjects.into_iter().filter(|(_, is_followed)| *is_followed) {
-        let outcome = follow_subject(lead, known, subject).await;
+    let mut note = |problem: Problem, outcome: Result<()>| {
         if let Some(error) = outcome.as_ref().err().filter(|error| !remote::is_final(error)) {
-            passing.get_or_insert_with(|| problem_with(subject).line(&error.to_string()));
+            passing.get_or_insert_with(|| problem.line(&error.to_string()));
         }
-        lead.note(problem_with(subject), outcome);
+        lead.note(problem, outcome);
+    };
+    for (subject, _) in subjects.into_iter().filter(|(_, is_followed)| *is_followed) {
+        note(problem_with(subject), follow_subject(lead, known, subject).await);
+    }
+    if follows.settings {
+        note(Problem::Spaces, spaces::follow(lead).await);
+        lead.tell(Problem::Misfits, spaces::misfits(lead));
     }
     passing
 }
@@ -85,12 +87,6 @@ async fn follow_subject<S: Site>(lead: &Lead<S>, known: &mut Option<Baseline>, s
         Some(baseline) => known.insert(baseline),
         None => known.insert(load(&lead.site, lead.link.id).await?),
     };
-    if subject == Subject::Spaces {
-        let (entries, omission) = spaces::read_source(lead, baseline).await?;
-        let outcome = copy(lead, baseline, subject, Sighted { entries, groups: None }).await;
-        lead.tell(Problem::Misfits, spaces::misfits(lead));
-        return outcome.and(omission.map_or(Ok(()), Err));
-    }
     let Some(sighted) = read_source(lead, subject, baseline).await? else { return Ok(()) };
     copy(lead, baseline, subject, sighted).await
 }
@@ -163,7 +159,6 @@ async fn read_source<S: Site>(lead: &Lead<S>, subject: Subject, baseline: &Basel
         }
         Subject::Quotas => return Ok(Some(whole(lead.control.quotas().await?))),
         Subject::GroupSettings => {}
-        Subject::Spaces => unreachable!("spaces have a reader of their own"),
     }
 
     let selection = Selection::parse(&lead.link.spec.groups)?;
@@ -204,7 +199,6 @@ async fn read_own(site: &impl Site, subject: Subject) -> Result<Entries> {
             site.own().rules().await?.ok_or_else(without_authorizer)
         }
         Subject::Quotas => site.own().quotas().await,
-        Subject::Spaces => Ok(spaces::read_own(&site.image())),
         Subject::GroupSettings => {
             let mut entries = Entries::new();
             for (group, settings) in &site.image().group_configs {
@@ -220,9 +214,7 @@ async fn write<'a>(site: &impl Site, subject: Subject, edits: &'a [Edit]) -> Vec
     let mut failed = Vec::new();
     let mut lists = vec![edits];
     while let Some(list) = lists.pop().filter(|list| !list.is_empty()) {
-        let outcome =
-            if subject == Subject::Spaces { spaces::edit(site, list).await } else { site.edit(subject, list).await };
-        match outcome {
+        match site.edit(subject, list).await {
             Ok(()) => {}
             Err(error) if list.len() > 1 && remote::is_final(&error) => {
                 let (first, second) = list.split_at(list.len() / 2);

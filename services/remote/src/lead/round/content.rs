@@ -96,6 +96,10 @@ fn split_by_setting(draft: &Draft, topic: &Topic, saved: &SavedTopic) -> Option<
     if draft.loose.contains(&*topic.name) {
         return Some(Split::NoLinkCuts);
     }
+    let link = topic.active_mirror().and_then(|mirror| draft.image.links.get(mirror.link.as_str()));
+    if link.is_some_and(|link| draft.image.sibling_of(link).is_some()) {
+        return Some(Split::SeveralLinks);
+    }
 
     let has_transactions = topic.mirror.is_some() || draft.image.topic(TRANSACTIONS_TOPIC).is_some();
     (saved.is_partial && has_transactions).then_some(Split::NoUploads)
@@ -109,7 +113,9 @@ fn metadata(image: &ClusterImage) -> Point {
             ImageRecord::Counters { features, .. } => point.features = features,
             ImageRecord::Security { change: SecurityChange::SetToken { .. } } => {}
             // The other cluster measures it itself.
-            ImageRecord::Space { space, .. } => point.records.push(ImageRecord::Space { space, is_full: false }),
+            ImageRecord::Space { space, .. } => {
+                point.records.push(ImageRecord::Space { space, is_full: false, link: None })
+            }
             ImageRecord::BrokerConfigs { node_id: None, .. }
             | ImageRecord::GroupConfigs { .. }
             | ImageRecord::ClientMetrics { .. }

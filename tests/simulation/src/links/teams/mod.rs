@@ -34,6 +34,9 @@ pub(super) fn play(sites: &mut Sites) -> Verdict {
     sites.request(WEST, &failback(WEST), |_| false)?;
     sites.storm(STORM_STEPS_MAX)?;
     sites.until("the failback does not finish", |sites| sites.is_in(EAST, Stage::Following))?;
+    // The old site's own space stays, until an operator gives it up.
+    spaces::await_copy(sites, EAST, "second")?;
+    spaces::delete(sites, EAST)?;
     spaces::await_copy(sites, EAST, "third")?;
     spaces::try_deletions(sites)
 }

@@ -17,8 +17,16 @@ const BUDGETED: &str = "budgeted";
 const BUDGET: u64 = 2;
 
 fn set(sites: &mut Sites, site: usize, space: Space) -> Verdict {
+    change(sites, site, SpaceChange::Set { space: Box::new(space) })
+}
+
+pub(super) fn delete(sites: &mut Sites, site: usize) -> Verdict {
+    change(sites, site, SpaceChange::Delete { name: LINKED.to_owned() })
+}
+
+fn change(sites: &mut Sites, site: usize, change: SpaceChange) -> Verdict {
     sites.operate(site, move |site| {
-        let change = SpaceChange::Set { space: Box::new(space.clone()) };
+        let change = change.clone();
         async move { site.submit(vec![Command::ChangeSpace { change }]).await }
     })
 }

@@ -147,7 +147,7 @@ impl<'a> Plan<'a> {
             warnings: Vec::new(),
         };
         // A user's denials and quotas precede the user, and a topic's schemas the topic. Deletions run the other way.
-        spaces::plan(&mut plan, site, &topics)?;
+        spaces::plan(&mut plan, site)?;
         rules::plan(&mut plan, site)?;
         quotas::plan(&mut plan, site)?;
         schemas::plan(&mut plan, site)?;

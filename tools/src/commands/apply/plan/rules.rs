@@ -3,7 +3,7 @@
 use thalweg_admin::access::roles::{self, Roles};
 use thalweg_admin::access::rules::{Change, Permission, Rule, Rules};
 
-use super::{Action, Difference, Plan, Pruning, Result, Site};
+use super::{Action, Batch, Plan, Pruning, Result, Site};
 use crate::cluster::wait;
 
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
@@ -31,8 +31,9 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
             .fail(problem)
             .hint("add those to the file, or delete them with --prune; `thalweg role` removes spared ones"));
     }
-    plan.add(describe(Action::Create, &created), move |site| {
-        wait(Change { created, deleted: Vec::new() }.apply(site.cluster.brokers())).map_err(place.blame())
+    plan.add_all(batch_of(Action::Create, created), |site, created| {
+        let outcomes = apply(site, &Change { created: created.to_vec(), deleted: Vec::new() });
+        outcomes.into_iter().map(|outcome| outcome.map_err(place.blame())).collect()
     });
 
     if plan.linked.has_rules {
@@ -45,10 +46,24 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     deleted.retain(|rule| !plan.spared.keeps_rule(rule));
     plan.known_users.extend(existing.iter().map(|rule| name_of(&rule.principal).to_owned()));
     plan.pruned_users.extend(deleted.iter().map(|rule| name_of(&rule.principal).to_owned()));
-    plan.prune(describe(Action::Delete, &deleted), |site| {
-        wait(Change { created: Vec::new(), deleted }.apply(site.cluster.brokers()))
+    // `prune_all` turns the order round.
+    plan.prune_all(batch_of(Action::Delete, deleted).reversed(), |site, deleted| {
+        apply(site, &Change { created: Vec::new(), deleted: deleted.to_vec() })
     });
     Ok(())
+}
+
+/// Returns an outcome for each rule. After a failure, the cluster's list tells which ones are changed.
+fn apply(site: &mut Site, change: &Change) -> Vec<Result<()>> {
+    let rules = change.created.iter().map(|rule| (rule, true)).chain(change.deleted.iter().map(|rule| (rule, false)));
+    let Err(failure) = wait(change.apply(site.cluster.brokers())) else { return rules.map(|_| Ok(())).collect() };
+
+    let present = site.rules().ok().flatten();
+    let outcome = |(rule, is_wanted): (&Rule, bool)| {
+        let is_changed = present.as_ref().is_some_and(|present| present.contains(rule) == is_wanted);
+        Err(if is_changed { failure.clone().into_late() } else { failure.clone() })
+    };
+    rules.map(outcome).collect()
 }
 
 /// The ACLs that are no extras. A role's spared members and rules add denials to them, but no grants.
@@ -112,7 +127,7 @@ fn in_order_of_creation<'a>(rules: impl Iterator<Item = &'a Rule>) -> Vec<Rule> 
     rules
 }
 
-fn describe(action: Action, rules: &[Rule]) -> Vec<Difference> {
+fn batch_of(action: Action, rules: Vec<Rule>) -> Batch<Rule> {
     let one = |rule: &Rule| {
         let [principal, permission, operation, resource, host] = rule.cells();
         let from = if host == "*" { String::new() } else { format!(" from {host}") };
@@ -121,5 +136,7 @@ fn describe(action: Action, rules: &[Rule]) -> Vec<Difference> {
             None => action.of("rule", &principal, format!("{permission} {operation} on {resource}{from}")),
         }
     };
-    rules.iter().map(one).collect()
+    let mut batch = Batch::new();
+    rules.into_iter().for_each(|rule| batch.push(vec![one(&rule)], rule));
+    batch
 }

@@ -1,9 +1,6 @@
 //! The definitions of the section `spaces`, and the names of a file that is confined to one.
 
-use std::collections::BTreeMap;
-
 use thalweg_admin::spaces::{self, Effect};
-use thalweg_client::metadata::Topic;
 use thalweg_messages::space::Space;
 use thalweg_protocol::ErrorCode;
 
@@ -31,7 +28,7 @@ pub(super) fn check_scope(file: &File, space: &Space) -> Result<()> {
     }
 }
 
-pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, topics: &BTreeMap<String, Topic>) -> Result<()> {
+pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let Some(wanted) = &plan.file.spaces else { return Ok(()) };
     let existing = plan.spaces.clone();
 
@@ -45,6 +42,12 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, topics: &BTreeMap<Strin
         let previous = existing.iter().find(|other| other.name == space.name).cloned();
         if previous.as_ref() == Some(space) {
             continue;
+        }
+        if let Some(previous) = previous.as_ref().filter(|previous| !space.contains(&previous.prefix)) {
+            let problem = format!("the names that begin with `{}` would leave space `{}`", previous.prefix, space.name);
+            return Err(place.fail(problem).hint(
+                "`thalweg space alter --prefix` does that; --prune then deletes them, unless the file has them",
+            ));
         }
         match wait(spaces::set(site.cluster.brokers(), space, previous.as_ref(), Effect::Validate)) {
             Ok(report) => plan.warnings.extend(misfits(&report)),
@@ -65,14 +68,10 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, topics: &BTreeMap<Strin
         });
     }
 
-    for space in existing.into_iter().filter(|space| !wanted.contains_key(&space.name)) {
-        if space.is_protected || topics.keys().any(|topic| space.contains(topic)) {
-            let reason = if space.is_protected { "is protected" } else { "has topics" };
-            plan.warnings.push(format!("space `{}` is not in the file, and stays because it {reason}", space.name));
-        } else {
-            let difference = Action::Delete.of("space", &space.name, "only its rules");
-            plan.prune(vec![difference], move |site| wait(spaces::delete(site.cluster.brokers(), &space.name)));
-        }
+    // Without its space, a team's topics would be extras of the next run.
+    for space in existing.iter().filter(|space| !wanted.contains_key(&space.name)) {
+        plan.warnings
+            .push(format!("space `{}` is not in the file; only `thalweg space delete` removes it", space.name));
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_admin::groups::retry::{self, Choice, Letter, Origin, Queue, Receipt, State};
+use thalweg_admin::groups::retry::{Choice, Letter, Origin, Queue, Receipt, State};
 use thalweg_admin::scope::check_partitions;
 use thalweg_client::consumer::{self, Consumer, Selection, Start, Until};
 use thalweg_protocol::records::Record;
@@ -224,7 +224,9 @@ impl Retry<'_> {
         }
         let mut by_topic = BTreeMap::<&str, Vec<&Outgoing>>::new();
         round.iter().for_each(|letter| by_topic.entry(&letter.letter.origin.topic).or_default().push(letter));
-        wait(retry::losses(self.cluster.brokers(), by_topic.keys().copied()))?
+        let topics: Vec<&str> = by_topic.keys().copied().collect();
+        let may_be_aborted = round.iter().any(|letter| letter.letter.origin.may_be_aborted);
+        wait(self.queue.losses(self.cluster.brokers(), &topics, may_be_aborted))?
             .check(&self.arguments.accept.consent())?;
 
         let receipts: Vec<Receipt> = round.iter().map(|letter| letter.receipt.clone()).collect();
