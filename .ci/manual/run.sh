@@ -47,6 +47,9 @@ lint() {
   keep_venv "$kept/venv"
   "$kept/venv/bin/ruff" format --quiet --no-cache --diff
   "$kept/venv/bin/ruff" check --quiet --no-cache
+  local clients=("$repository"/tests/broker/clients/python/{columns,violation}.py)
+  "$kept/venv/bin/ruff" format --quiet --no-cache --config pyproject.toml --diff "${clients[@]}"
+  "$kept/venv/bin/ruff" check --quiet --no-cache --config pyproject.toml "${clients[@]}"
   "$kept/venv/bin/mypy" --no-error-summary --cache-dir "$kept/mypy" .
 }
 

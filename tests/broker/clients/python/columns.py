@@ -19,7 +19,6 @@ import fastavro
 import pyarrow.parquet
 from confluent_kafka import Producer
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
-
 from suite import BOOTSTRAP, PATIENCE_S, check, equal, finish, name
 
 URL = os.environ["SCHEMAS_URL"]
