@@ -1,5 +1,6 @@
 //! Polls many connections on one thread: sends queued requests and returns complete responses.
 
+use std::collections::VecDeque;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -16,6 +17,8 @@ use crate::client::Access;
 /// Events per poll.
 const EVENTS_MAX: usize = 1024;
 const READ_BYTES: usize = 16 << 10;
+/// A broker may take a connection's requests one by one. A longer queue in its socket could outlast a SASL session.
+const IN_FLIGHT_MAX: usize = 5;
 
 /// Connections, numbered from 0.
 pub(super) struct Poll {
@@ -29,13 +32,20 @@ struct Line {
     connection: Connection,
     /// Requests without a response.
     in_flight: usize,
-    /// Requests that wait for the renewal of a SASL session, which in turn waits for those in flight.
-    held: Vec<Bytes>,
+    /// Requests that wait for responses to earlier ones.
+    held: VecDeque<Bytes>,
     peer: String,
     input: BytesMut,
     output: BytesMut,
     /// The connection is registered for writability.
     wants_room: bool,
+}
+
+impl Line {
+    /// The renewal of a SASL session waits for all requests in flight.
+    fn takes_request(&self) -> bool {
+        self.in_flight == 0 || self.in_flight < IN_FLIGHT_MAX && !self.connection.is_session_ending()
+    }
 }
 
 /// A response without its size prefix, and its connection.
@@ -59,7 +69,7 @@ impl Poll {
         self.lines.push(Line {
             connection,
             in_flight: 0,
-            held: Vec::new(),
+            held: VecDeque::new(),
             peer: peer.to_owned(),
             input: BytesMut::new(),
             output: BytesMut::new(),
@@ -72,18 +82,24 @@ impl Poll {
         self.lines.len()
     }
 
-    /// Sends a frame, or queues it until the socket is writable.
+    /// Sends a frame, or queues it.
     pub(super) fn send(&mut self, line: usize, frame: &[u8]) -> Result<()> {
         let Some(found) = self.lines.get_mut(line) else { bail!("there is no connection {line}") };
-        if found.in_flight == 0 {
-            found.connection.renew_polled_session()?;
-        } else if found.connection.is_session_ending() {
-            found.held.push(Bytes::copy_from_slice(frame));
-            return Ok(());
-        }
+        found.held.push_back(Bytes::copy_from_slice(frame));
+        self.send_held(line)
+    }
 
-        found.in_flight += 1;
-        found.output.extend_from_slice(frame);
+    fn send_held(&mut self, line: usize) -> Result<()> {
+        let Some(found) = self.lines.get_mut(line) else { return Ok(()) };
+        while found.takes_request()
+            && let Some(frame) = found.held.pop_front()
+        {
+            if found.in_flight == 0 {
+                found.connection.renew_polled_session()?;
+            }
+            found.in_flight += 1;
+            found.output.extend_from_slice(&frame);
+        }
         self.flush(line)
     }
 
@@ -151,12 +167,7 @@ impl Poll {
             bail!("{} closed a member's connection", found.peer);
         }
 
-        if found.in_flight == 0 {
-            for frame in std::mem::take(&mut found.held) {
-                self.send(line, &frame)?;
-            }
-        }
-        Ok(())
+        if found.held.is_empty() { Ok(()) } else { self.send_held(line) }
     }
 }
 
@@ -188,17 +199,18 @@ mod tests {
     fn frames_of_any_size_round_trip_and_a_close_is_an_error() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let peer = listener.local_addr().unwrap().to_string();
-        let server = echo(listener, 3);
+        let server = echo(listener, 8);
         let mut poll = Poll::new(GroupVersions { join: 6, sync: 4, heartbeat: 4, commit: 8 }).unwrap();
         poll.connect(&Access::default(), &peer, Duration::from_secs(10)).unwrap();
-        let sizes = [5, 4 << 20, 7];
+        let sizes = [5, 4 << 20, 7, 1, 2, 3, 4, 6];
         for size in sizes {
             let mut frame = u32::try_from(size).unwrap().to_be_bytes().to_vec();
             frame.resize(4 + size, 9);
             poll.send(0, &frame).unwrap();
         }
+        assert_eq!(poll.lines[0].held.len(), sizes.len() - IN_FLIGHT_MAX);
         let (mut arrived, deadline) = (Vec::new(), Instant::now() + Duration::from_secs(60));
-        while arrived.len() < 3 && Instant::now() < deadline {
+        while arrived.len() < sizes.len() && Instant::now() < deadline {
             poll.wait(Duration::from_millis(100), &mut arrived).unwrap();
         }
         assert_eq!(arrived.iter().map(|arrived| arrived.frame.len()).collect::<Vec<_>>(), sizes);
