@@ -208,7 +208,7 @@ mod tests {
             frame.resize(4 + size, 9);
             poll.send(0, &frame).unwrap();
         }
-        assert_eq!(poll.lines[0].held.len(), sizes.len() - IN_FLIGHT_MAX);
+        assert_eq!(poll.lines.first().unwrap().held.len(), sizes.len() - IN_FLIGHT_MAX);
         let (mut arrived, deadline) = (Vec::new(), Instant::now() + Duration::from_secs(60));
         while arrived.len() < sizes.len() && Instant::now() < deadline {
             poll.wait(Duration::from_millis(100), &mut arrived).unwrap();
