@@ -26,6 +26,12 @@ impl PartitionLog {
         self.terms.stamps().last().map_or(LeaderEpoch::NONE, |stamp| stamp.epoch)
     }
 
+    /// The epoch of the batch before the log's end, also if that is deleted. `None` if the log has forgotten it.
+    pub fn last_epoch(&self) -> Option<LeaderEpoch> {
+        let earlier = self.terms.stored().take_while(|(offset, _)| *offset < self.next_offset());
+        earlier.last().map(|(_, epoch)| epoch)
+    }
+
     /// Checks what an append takes for granted, but for the base offset.
     ///
     /// # Errors

@@ -280,6 +280,23 @@ fn a_mirror_without_records_notices_its_sources_fork_by_the_epoch() {
 }
 
 #[test]
+fn a_mirror_that_began_on_an_emptied_topic_notices_its_sources_fork() {
+    let ((mut source, east), (mut node, west)) = (one(), one());
+    east.run("topic create orders");
+    take_snapshot(&mut source);
+    east.write("orders", &numbers(100..105));
+    east.run("topic trim orders --before end");
+    west.mirror(&east);
+    becomes(Some((5, 5)), || west.bounds("orders", 0));
+
+    node.stop();
+    return_to_snapshot(&mut source);
+    east.write("orders", &numbers(0..10));
+    node.restart();
+    west.says("link status", "orders-0: stopped: the source has other records at offset 0");
+}
+
+#[test]
 fn an_archive_keeps_its_records_when_the_source_has_deleted_up_to_the_fork() {
     let ((mut source, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);

@@ -317,3 +317,34 @@ fn schema_ids_skip_once_after_a_planned_promotion() {
     assert!(first > copied + 100_000, "{first}");
     assert_eq!(register(&node, "refunds-value", &record("Refund", "")), first + 1);
 }
+
+#[test]
+fn a_failover_names_the_transactions_that_an_earlier_promotion_has_in_part() {
+    let ((mut source, east), (_west, west)) = (one(), one());
+    east.run("topic create quick slow");
+    west.run(&format!("link create east --from {} --topics .* --bandwidth 100kB", east.bootstrap));
+    west.await_cut();
+    // The link needs minutes for these, so no later cut arrives.
+    east.write("slow", &vec!["x".repeat(100_000); 300]);
+    transact(&east.transactional("both"), &["quick", "slow"], "tied", Some(true)).unwrap();
+    west.run("link promote east --topics quick");
+
+    source.kill9();
+    west.refuses("link failover east --max-age 1d", "its part of transactions that a promoted topic has");
+}
+
+#[test]
+fn a_promoted_link_still_counts_beside_another_of_its_source() {
+    let ((mut source, east), (_west, west)) = (one(), one());
+    east.run("topic create first second");
+    for (link, topic) in [("earlier", "first"), ("east", "second")] {
+        west.run(&format!("link create {link} --from {} --topics {topic}", east.bootstrap));
+    }
+    west.await_cut();
+    west.run("link promote earlier");
+
+    source.kill9();
+    west.refuses("link failover east", "span both links");
+    west.run("link delete earlier");
+    west.run("link failover east");
+}

@@ -53,8 +53,8 @@ pub struct Position {
     pub end: End,
     /// The batch before the end. Only [`Order::Follow`] reads it.
     pub last: Option<BatchHeader>,
-    /// The epoch of the last mirrored batch, also if that is deleted.
-    pub mirrored_epoch: LeaderEpoch,
+    /// The epoch of that batch, also if it is deleted.
+    pub last_epoch: Option<LeaderEpoch>,
     /// The topic's present policy includes compaction.
     pub is_compacted: bool,
     /// Records before this offset may have replaced earlier ones, also under an earlier policy.

@@ -99,7 +99,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
             log_start: log.log_start_offset().0,
             end: Self::end(partition),
             last: None,
-            mirrored_epoch: log.filler_epoch(),
+            last_epoch: log.last_epoch(),
             is_compacted: partition.config.cleanup_policy.compact,
             compacted_end: log.compactable_up_to().0,
         }

@@ -359,7 +359,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     }
 }
 
-/// Stops a mirror whose last epoch ends earlier at its source, which has then lost the records after that.
+/// Stops a mirror whose source has lost records before the mirror's end.
 ///
 /// The cursor finds a fork by the mirror's last batch. That fails if either side has removed the batch.
 async fn check_epoch<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route, position: &Position) -> Result<()> {
@@ -367,25 +367,30 @@ async fn check_epoch<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Rou
     let end = position.end.offset;
     let last = position.last.filter(|last| !is_filler(last));
     let has_same_policy = link.spec.follows.log_start && link.spec.follows.settings;
-    let epoch = match last {
-        Some(_) if has_same_policy && !position.is_compacted => return Ok(()),
-        Some(last) => last.leader_epoch,
-        // Its last records may be its own, which are not mirrored.
-        None if route.has_returned => return Ok(()),
-        None => position.mirrored_epoch,
-    };
-    if end == 0 || epoch == LeaderEpoch::NONE || route.epoch.is_none() {
+    if end == 0 || route.epoch.is_none() || last.is_some() && has_same_policy && !position.is_compacted {
         return Ok(());
     }
 
-    let topic = replica.source_of(copier, route)?;
-    let partition = topic.partitions.first().ok_or(Error::Moved)?;
-    let found = source.epoch_end(&topic.name, partition, epoch).await?;
-    let Some(fork) = found.map(|found| found.end.0).filter(|fork| *fork < end) else { return Ok(()) };
+    let fork = match last.map(|last| last.leader_epoch).or(position.last_epoch) {
+        // Its source had deleted all records before the copy began, and only a fork lowers a log's start.
+        Some(LeaderEpoch::NONE) if last.is_none() => {
+            Some(source_offsets(copier, replica, route).await?.start).filter(|start| *start < position.log_start)
+        }
+        Some(LeaderEpoch::NONE) | None => None,
+        Some(epoch) => {
+            let topic = replica.source_of(copier, route)?;
+            let partition = topic.partitions.first().ok_or(Error::Moved)?;
+            source.epoch_end(&topic.name, partition, epoch).await?.map(|found| found.end.0)
+        }
+    };
+    let Some(fork) = fork.filter(|fork| *fork < end) else { return Ok(()) };
 
-    // A filler stands for deleted records of any epoch. The fetch reports a source that is shorter than the mirror.
     let offsets = source_offsets(copier, replica, route).await?;
-    if offsets.end < end || last.is_none() && offsets.start >= end {
+    if offsets.end < end {
+        return Err(Stop::Truncated { end, source_end: offsets.end, fork: None }.into());
+    }
+    // A filler stands for deleted records of any epoch.
+    if last.is_none() && offsets.start >= end {
         return Ok(());
     }
     Err(Stop::Diverged { offset: fork }.into())

@@ -113,6 +113,7 @@ pub(super) async fn fail_over(
                 findings.forcible.extend(cuts::of_first_copy(seen));
             }
             findings.others.extend(cuts::of_new_copy(seen));
+            findings.others.extend(cut.and_then(|cut| cuts::of_earlier_promotion(view, seen, cut)));
             if let (None, Some(silent_ms)) = (max_age_ms, silent_ms) {
                 findings.others.extend(cuts::of_age(seen, topic.cut.as_ref(), silent_ms));
             }

@@ -410,16 +410,18 @@ impl ClusterImage {
         self.topics.values().filter_map(move |topic| Some((topic, topic.mirror.as_ref().filter(|it| it.link == link)?)))
     }
 
-    /// Another link that copies topics from the same source. Their cuts are of different moments.
-    pub fn sibling_of(&self, link: &Link) -> Option<&Link> {
+    /// Another link with mirrors of the same source, in a stage that `counts`. Their cuts are of different moments.
+    pub fn sibling_of(&self, link: &Link, counts: impl Fn(Stage) -> bool) -> Option<&Link> {
         // No transaction includes the schemas, or the topic of a drill.
-        let is_copied = |(topic, mirror): (&Arc<Topic>, &Arc<Mirror>)| {
-            mirror.stage.is_copying() && !topic.is_own() && !topic.name.starts_with("__")
+        let is_counted = |(topic, mirror): (&Arc<Topic>, &Arc<Mirror>)| {
+            counts(mirror.stage) && !topic.is_own() && !topic.name.starts_with("__")
         };
-        let copies = |link: &Link| link.has_cuts && self.mirrors(&link.spec.name).any(is_copied);
+        let has_mirrors = |link: &Link| {
+            link.has_cuts && link.state != LinkState::Turned && self.mirrors(&link.spec.name).any(&is_counted)
+        };
         let mut others =
             self.links.values().filter(|other| other.id != link.id && other.source_cluster == link.source_cluster);
-        others.find(|other| copies(other) && copies(link)).map(|other| &**other)
+        others.find(|other| has_mirrors(other) && has_mirrors(link)).map(|other| &**other)
     }
 
     /// The link's failed-over topics whose sources may take writes, also the deleted ones. A failback has made those

@@ -232,6 +232,7 @@ pub(super) async fn store_last_ties<S: Site>(lead: &Lead<S>, view: &View) -> Res
     if !lead.link.has_cuts {
         return Ok(());
     }
+    let sealed_ms = lead.site.date_ms();
     let since = since(lead).await?;
     let request = OfferRequest {
         topics: expression(&plan::expression(&lead.link), view.mirrors().map(|seen| seen.source_name))?,
@@ -244,7 +245,7 @@ pub(super) async fn store_last_ties<S: Site>(lead: &Lead<S>, view: &View) -> Res
 
     let standby = &mut *lead.standby.lock().await;
     let cuts = loaded(lead, &mut standby.cuts).await?;
-    cuts.note_sealed(view, &offer);
+    cuts.note_sealed(view, &offer, sealed_ms);
     store(lead, cuts).await
 }
 

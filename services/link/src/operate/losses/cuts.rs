@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use thalweg_messages::link::{Cut, MirrorCut};
+use thalweg_messages::link::{Cut, MirrorCut, Stage};
 use thalweg_messages::loss::{Loss, LossKind};
 use thalweg_model::selection::Selection;
 use thalweg_service::cut::Cover;
@@ -77,11 +77,19 @@ pub(in crate::operate) fn of_age(seen: &Seen<'_>, cut: Option<&MirrorCut>, silen
     Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))
 }
 
-/// Another link copies from the same source, with cuts of its own.
+/// Another link has copied topics from the same source, up to another moment.
 pub(in crate::operate) fn of_sibling(view: &View) -> Option<Loss> {
-    let sibling = &view.image.sibling_of(&view.link)?.spec.name;
-    let detail = "it copies from the same source, so transactions and groups that span both links may be incomplete";
+    let sibling = &view.image.sibling_of(&view.link, |_| true)?.spec.name;
+    let detail = "it has topics of the same source, so transactions and groups that span both links may be incomplete";
     Some(Loss::new(LossKind::SplitTransactions, format!("link {sibling}"), detail))
+}
+
+/// A mirror that was promoted by itself has commits that this one's cut lacks.
+pub(in crate::operate) fn of_earlier_promotion(view: &View, seen: &Seen<'_>, cut: &Cut) -> Option<Loss> {
+    cut.topics.get(seen.source_name)?.is_behind_until_ms?;
+    view.in_stage(Stage::Promoted).first()?;
+    let detail = "it may lack its part of transactions that a promoted topic has";
+    Some(of_topic(LossKind::SplitTransactions, &seen.status.name, detail))
 }
 
 /// The mirrors that stay, although commits have tied them to one that is switched.

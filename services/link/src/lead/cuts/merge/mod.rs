@@ -400,6 +400,8 @@ impl Cuts {
             if let (Part::Topic(name), Some(mut entry)) = (&part, entry) {
                 keep_needed(&mut entry.partitions, cut.topics.get(name), needed.get(name.as_str()));
                 entry.is_held |= pending.number < self.newest;
+                let until_ms = cut.topics.get(name).and_then(|earlier| earlier.is_behind_until_ms);
+                entry.is_behind_until_ms = until_ms.filter(|until_ms| entry.as_of_ms < Some(*until_ms));
                 cut.uncovered.remove(name);
                 cut.topics.insert(name.clone(), entry);
             }

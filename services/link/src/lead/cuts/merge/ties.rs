@@ -10,8 +10,9 @@ use crate::status::View;
 use crate::ties::{self, Components, Part, parts_of, tie_of};
 
 impl Cuts {
-    /// Keeps the ties of the commits that the sealed mirrors have beyond the cut. The offer must be later than the seal.
-    pub(in crate::lead::cuts) fn note_sealed(&mut self, view: &View, offer: &Offer) {
+    /// Keeps the ties of the commits that the sealed mirrors have beyond the cut. The offer must be later than the seal,
+    /// which lies before `sealed_ms`.
+    pub(in crate::lead::cuts) fn note_sealed(&mut self, view: &View, offer: &Offer, sealed_ms: i64) {
         let Some(history) = &offer.history else { return };
         let Some(cut) = self.cut.as_mut().map(Rc::make_mut) else { return };
         let Some(log) = &mut cut.tie_log else { return };
@@ -24,6 +25,16 @@ impl Cuts {
 
         let known: Vec<&Tie> = history.ties.iter().chain([&history.possible]).collect();
         add_ties(cut, Components::of(&known, offer.coordinators).ties_with(&|part| sealed.contains(part)));
+
+        // The commits that the cut lacks so far, whichever offer has told them.
+        let lacking = Components::of(&cut.ties.iter().collect::<Vec<_>>(), offer.coordinators);
+        for part in sealed.iter().flat_map(|part| lacking.tied_to(part)).filter(|part| !sealed.contains(part)) {
+            if let Part::Topic(name) = part
+                && let Some(topic) = cut.topics.get_mut(name)
+            {
+                topic.is_behind_until_ms = Some(sealed_ms);
+            }
+        }
     }
 
     /// A source that has gone back lacks commits that the cut has. Their other parts must not follow it either.
