@@ -54,7 +54,7 @@ pub struct CutTopic {
     /// whose results it lacks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_held: bool,
-    /// It shares commits with a promoted mirror, and has them all only in a cut from this date on.
+    /// It may share commits with a promoted mirror, and has them all only in a cut from this date on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_behind_until_ms: Option<i64>,
 }

@@ -320,17 +320,26 @@ fn schema_ids_skip_once_after_a_planned_promotion() {
 
 #[test]
 fn a_failover_names_the_transactions_that_an_earlier_promotion_has_in_part() {
-    let ((mut source, east), (_west, west)) = (one(), one());
-    east.run("topic create quick slow");
-    west.run(&format!("link create east --from {} --topics .* --bandwidth 100kB", east.bootstrap));
-    west.await_cut();
-    // The link needs minutes for these, so no later cut arrives.
-    east.write("slow", &vec!["x".repeat(100_000); 300]);
-    transact(&east.transactional("both"), &["quick", "slow"], "tied", Some(true)).unwrap();
-    west.run("link promote east --topics quick");
+    for is_input in [false, true] {
+        let ((mut source, east), (_west, west)) = (one(), one());
+        east.run("topic create quick slow");
+        west.run(&format!("link create east --from {} --topics .* --bandwidth 100kB", east.bootstrap));
+        west.await_cut();
 
-    source.kill9();
-    west.refuses("link failover east --max-age 1d", "its part of transactions that a promoted topic has");
+        // The link needs minutes for these, so no later cut arrives.
+        east.write("slow", &vec!["x".repeat(100_000); 300]);
+        let producer = east.transactional("both");
+        let outputs: &[&str] = if is_input { &["slow"] } else { &["quick", "slow"] };
+        transact(&producer, outputs, "tied", None).unwrap();
+        if is_input {
+            east.commit_in(&producer, "app", "quick", 0).unwrap();
+        }
+        producer.commit_transaction(PATIENCE).unwrap();
+        west.run("link promote east --topics quick");
+
+        source.kill9();
+        west.refuses("link failover east --max-age 1d", "its part of transactions that a promoted topic has");
+    }
 }
 
 #[test]

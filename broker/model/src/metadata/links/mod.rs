@@ -410,15 +410,12 @@ impl ClusterImage {
         self.topics.values().filter_map(move |topic| Some((topic, topic.mirror.as_ref().filter(|it| it.link == link)?)))
     }
 
-    /// Another link with mirrors of the same source, in a stage that `counts`. Their cuts are of different moments.
-    pub fn sibling_of(&self, link: &Link, counts: impl Fn(Stage) -> bool) -> Option<&Link> {
+    /// Another link with mirrors of the same source, also promoted ones. Their cuts are of different moments.
+    pub fn sibling_of(&self, link: &Link) -> Option<&Link> {
         // No transaction includes the schemas, or the topic of a drill.
-        let is_counted = |(topic, mirror): (&Arc<Topic>, &Arc<Mirror>)| {
-            counts(mirror.stage) && !topic.is_own() && !topic.name.starts_with("__")
-        };
-        let has_mirrors = |link: &Link| {
-            link.has_cuts && link.state != LinkState::Turned && self.mirrors(&link.spec.name).any(&is_counted)
-        };
+        let is_counted = |topic: &Topic| !topic.is_own() && !topic.name.starts_with("__");
+        let has_mirrors =
+            |link: &Link| link.has_cuts && self.mirrors(&link.spec.name).any(|(topic, _)| is_counted(topic));
         let mut others =
             self.links.values().filter(|other| other.id != link.id && other.source_cluster == link.source_cluster);
         others.find(|other| has_mirrors(other) && has_mirrors(link)).map(|other| &**other)

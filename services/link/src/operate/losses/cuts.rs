@@ -79,7 +79,7 @@ pub(in crate::operate) fn of_age(seen: &Seen<'_>, cut: Option<&MirrorCut>, silen
 
 /// Another link has copied topics from the same source, up to another moment.
 pub(in crate::operate) fn of_sibling(view: &View) -> Option<Loss> {
-    let sibling = &view.image.sibling_of(&view.link, |_| true)?.spec.name;
+    let sibling = &view.image.sibling_of(&view.link)?.spec.name;
     let detail = "it has topics of the same source, so transactions and groups that span both links may be incomplete";
     Some(Loss::new(LossKind::SplitTransactions, format!("link {sibling}"), detail))
 }

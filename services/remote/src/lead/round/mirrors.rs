@@ -135,6 +135,7 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
         if cover.kind == CutKind::Loose {
             draft.loose.insert(topic.name.to_string());
         }
+        let is_behind = cut.topics.get(link.source_name(&topic.name)).is_some_and(|it| it.is_behind_until_ms.is_some());
         let is_old = draft.taken_ms - cover.as_of_ms > CUT_AGE_MAX_MS;
 
         for (index, info) in topic.partitions.iter().enumerate() {
@@ -152,6 +153,9 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
                 let reason = format!("the link `{}`, or one before it in a chain, holds it back", link.spec.name);
                 // A site whose link takes no cuts offers a stopped mirror with the present date.
                 wanted.stale = Some(Stale { as_of_ms: cover.kind.is_exact().then_some(cover.as_of_ms), reason });
+            } else if is_behind {
+                let reason = "it may lack its part of transactions that a promoted topic has".to_owned();
+                wanted.stale = Some(Stale { as_of_ms: Some(cover.as_of_ms), reason });
             } else if is_old && !keeps_all && wanted.bounds.end.offset > source.end.offset {
                 let reason = format!("no later cut of the link `{}` has arrived", link.spec.name);
                 wanted.stale = Some(Stale { as_of_ms: Some(cover.as_of_ms), reason });

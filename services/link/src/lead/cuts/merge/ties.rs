@@ -26,12 +26,13 @@ impl Cuts {
         let known: Vec<&Tie> = history.ties.iter().chain([&history.possible]).collect();
         add_ties(cut, Components::of(&known, offer.coordinators).ties_with(&|part| sealed.contains(part)));
 
-        // The commits that the cut lacks so far, whichever offer has told them.
+        // No tie names a group's inputs, so a commit with offsets may concern any mirror.
+        let has_offsets = |tie: &Tie| !tie.groups.is_empty() || !tie.coordinators.is_empty();
+        let may_concern_all = known.iter().copied().chain(&cut.ties).any(has_offsets);
         let lacking = Components::of(&cut.ties.iter().collect::<Vec<_>>(), offer.coordinators);
-        for part in sealed.iter().flat_map(|part| lacking.tied_to(part)).filter(|part| !sealed.contains(part)) {
-            if let Part::Topic(name) = part
-                && let Some(topic) = cut.topics.get_mut(name)
-            {
+        for seen in view.mirrors().filter(|seen| seen.mirror.stage.is_copying()) {
+            let is_tied = lacking.tied_to(&Part::Topic(seen.source_name.to_owned())).any(|part| sealed.contains(part));
+            if let Some(topic) = cut.topics.get_mut(seen.source_name).filter(|_| is_tied || may_concern_all) {
                 topic.is_behind_until_ms = Some(sealed_ms);
             }
         }
