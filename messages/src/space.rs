@@ -73,8 +73,9 @@ pub enum SpaceRequest {
     List,
     /// One space, with the topics that do not fit it.
     Describe { name: String },
-    /// The parts of a space that otherwise only a user with rights on the cluster can list.
-    Contents { name: String },
+    /// The parts of a space that otherwise only a user with rights on the cluster can list. `missing_topics` are
+    /// those that the client would create.
+    Contents { name: String, missing_topics: Vec<String> },
     /// Creates or replaces a space. It is refused unless `previous` is the present space of that name.
     Set { space: Box<Space>, previous: Option<Box<Space>>, is_dry: bool },
     /// Removes a space's rules. Its topics stay.
@@ -98,6 +99,9 @@ pub struct SpaceContents {
     pub linked_groups: Vec<String>,
     /// This list has each mirror that the client may describe.
     pub mirrors: Vec<String>,
+    /// Those of the missing topics that a link selects.
+    pub awaited_topics: Vec<String>,
+    pub has_linked_schemas: bool,
 }
 
 /// A space and its present use.

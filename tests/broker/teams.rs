@@ -41,6 +41,29 @@ fn a_link_carries_the_spaces_of_its_mirrors_and_replaces_none() {
 }
 
 #[test]
+fn a_space_stays_with_the_team_that_has_moved() {
+    let (_east_node, east) = one_with(options());
+    let (_west_node, west) = one_with(options());
+    east.run("topic create shop.orders bank.loans");
+    east.run("space create shop --owner first");
+    west.mirror(&east);
+    west.says("space list", "first");
+    west.run("link promote east --topics shop.orders");
+
+    east.run("space alter shop --owner second");
+    west.says("link status", "space `shop` is left alone");
+
+    // A later link of the same name has not made the copy.
+    west.run("topic delete shop.orders");
+    west.says("space list", "second");
+    west.run("link delete east --with-mirrors");
+    east.run("topic create shop.carts");
+    east.run("space alter shop --owner third");
+    west.run(&format!("link create east --from {} --topics shop.carts", east.bootstrap));
+    west.says("link status", "this cluster has another space `shop`");
+}
+
+#[test]
 fn a_full_space_does_not_hold_up_a_failover() {
     let (mut east_node, east) = one_with(options());
     let (_west_node, west) = one_with(options());
@@ -53,7 +76,7 @@ fn a_full_space_does_not_hold_up_a_failover() {
     west.says("space describe shop", "The space is full");
 
     east_node.kill9();
-    west.run("link failover east");
+    assert!(west.run("link failover east").contains("producers can write here, except to a full space"));
     assert_eq!(west.read("shop.orders.set-aside", 0), ["undecided"]);
 }
 

@@ -43,6 +43,11 @@ pub enum Error {
     /// The coordinator has taken the offsets in `done`, and refused others.
     #[error("{error}; the group's offsets in {} are reset", count(done.len(), "other partition"))]
     PartlyReset { done: Vec<Change>, error: thalweg_client::Error },
+    #[error(
+        "the members of group `{group}` have committed no valid offset in {}, so they could skip its records when they join again",
+        partitions.join(", ")
+    )]
+    Uncommitted { group: String, partitions: Vec<String> },
     #[error("group `{group}` has no dead-letter queue")]
     NoQueue { group: String },
     #[error("topic `{topic}` is a mirror, so send the letters at the site that writes to it")]

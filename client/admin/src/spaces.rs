@@ -27,8 +27,9 @@ pub async fn describe(brokers: &mut impl Brokers, name: &str) -> Result<SpaceRep
     report_in(call(brokers, SpaceRequest::Describe { name: name.to_owned() }).await?)
 }
 
-pub async fn contents(brokers: &mut impl Brokers, name: &str) -> Result<SpaceContents> {
-    match call(brokers, SpaceRequest::Contents { name: name.to_owned() }).await? {
+pub async fn contents(brokers: &mut impl Brokers, name: &str, missing_topics: &[String]) -> Result<SpaceContents> {
+    let request = SpaceRequest::Contents { name: name.to_owned(), missing_topics: missing_topics.to_vec() };
+    match call(brokers, request).await? {
         AdminReply::SpaceContents(contents) => Ok(contents),
         _ => Err(Error::Unsupported),
     }

@@ -1,6 +1,6 @@
 //! The messages of a switch: an operator's request and its plan, and a link's questions to its source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -81,6 +81,9 @@ pub struct SwitchPlan {
     #[serde(default)]
     pub losses: Losses,
     pub notes: Vec<String>,
+    /// The reasons why producers are refused here afterwards.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub full_spaces: BTreeSet<String>,
     /// In a dry run: the reason why the request itself would fail.
     pub refusal: Option<String>,
 }

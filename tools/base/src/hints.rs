@@ -17,6 +17,10 @@ impl From<Error> for Failure {
             Error::Unsupported => plain.hint("this command needs a Thalweg broker at least as recent as `thalweg`"),
             Error::PartlyReset { error, .. } => error.into(),
             Error::RetryAtMirror { .. } => plain.hint("`thalweg link status` names that site"),
+            Error::Uncommitted { group, partitions } => plain.hint(format!(
+                "give them a position first: thalweg group reset-offsets {group} --running --to-earliest --topic {}",
+                partitions.join(" --topic ")
+            )),
             Error::NoQueue { group } => plain.hint(format!(
                 "name an earlier one with --queue, or set one: thalweg config set group {group} errors.deadletterqueue.topic.name=TOPIC"
             )),

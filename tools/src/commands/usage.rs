@@ -94,7 +94,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         reply.unused.retain(|topic| topic.space == *space);
         if reply.totals.is_empty() && reply.unused.is_empty() {
             // A mistyped name must not pass for an idle space.
-            wait(thalweg_admin::spaces::contents(cluster.brokers(), space))?;
+            wait(thalweg_admin::spaces::contents(cluster.brokers(), space, &[]))?;
         }
     }
     reply.gaps.iter().for_each(|gap| progress::note(format!("warning: {gap}")));

@@ -101,6 +101,14 @@ impl Spaces {
         Ok(())
     }
 
+    /// Makes a deleted link's copies this cluster's own, so that a later link of its name leaves them alone.
+    pub(super) fn disown(&mut self, link: &str) {
+        let copies = self.iter().filter(|info| info.is_copy_of(link));
+        for space in copies.map(|info| Arc::clone(&info.space)).collect::<Vec<_>>() {
+            self.of_mut(&space.prefix).into_iter().for_each(|info| info.link = None);
+        }
+    }
+
     fn remove(&mut self, name: &str) -> Option<SpaceInfo> {
         let space = Arc::clone(&self.named(name)?.space);
         self.0.remove(space.prefix.as_str())

@@ -17,7 +17,7 @@ use thalweg_messages::dead_letters::QUEUE_SETTING;
 use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL};
 use thalweg_model::metadata::{SpaceInfo, Topic, features};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::batches;
+use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, PartitionIndex, ProducerId};
 use thalweg_reactor::{sleep, unblock};
 use thalweg_replica::errors;
@@ -143,11 +143,13 @@ impl Core {
         let round = match chunks {
             // Copies need their batches decompressed, which can take long and wait for memory.
             Some((chunks, until)) => {
+                // The group may have had another isolation level when it got the records.
+                let reads_uncommitted = !self.has_setting(&hosted.key.group, "share.isolation.level", "read_committed")
+                    || self.has_uncommitted(hosted, letters, &chunks, until).await?;
                 let _turn = self.budgets.recompressions.take(1).await;
                 let letters = letters.clone();
                 let now = self.wall_clock();
                 let with_headers = self.has_setting(&hosted.key.group, COPY_HEADERS, "true");
-                let reads_uncommitted = !self.has_setting(&hosted.key.group, "share.isolation.level", "read_committed");
                 let build = move || {
                     letters.round(
                         Some(Copies { chunks: &chunks, until, with_headers, reads_uncommitted }),
@@ -211,6 +213,35 @@ impl Core {
         let last = read.batches.last().and_then(|chunk| batches(chunk).flatten().last());
         let until = last.map(|batch| batch.header.next_offset().0);
         Ok(until.map(|until| (read.batches, until)))
+    }
+
+    /// Whether a record that was given up lies in one of these batches, in a transaction that is open or aborted.
+    async fn has_uncommitted(
+        &self,
+        hosted: &Hosted,
+        letters: &Letters,
+        chunks: &[Bytes],
+        until: i64,
+    ) -> Result<bool, Undelivered> {
+        let given_up = letters.rest();
+        let is_doubtful = |header: &BatchHeader| {
+            let overlaps =
+                |(first, last): &(i64, i64)| *first < header.next_offset().0 && *last >= header.base_offset.0;
+            header.attributes.is_transactional() && given_up.iter().any(overlaps)
+        };
+        let headers = chunks.iter().flat_map(|chunk| batches(chunk).flatten()).map(|batch| batch.header);
+        let doubtful: Vec<BatchHeader> = headers.filter(is_doubtful).collect();
+        let Some(first) = doubtful.first() else { return Ok(false) };
+
+        let log = self.with_partition(hosted.group, |partition| Rc::clone(&partition.log));
+        let log = log.ok_or(Undelivered::Failed(ErrorCode::NotLeaderOrFollower))?;
+        let stable = log.borrow().last_stable_offset();
+        let aborted = thalweg_storage::log::aborted_transactions(&log, first.base_offset, KafkaOffset(until)).await?;
+        Ok(doubtful.iter().any(|header| {
+            let mut of_producer = aborted.iter().filter(|it| it.producer == header.producer_id);
+            header.base_offset >= stable
+                || of_producer.any(|it| (it.first_offset..it.last_offset).contains(&header.base_offset))
+        }))
     }
 
     fn archive(&self, hosted: &Rc<Hosted>, pieces: &[(i64, i64)]) {

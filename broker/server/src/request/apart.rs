@@ -134,6 +134,13 @@ impl View {
         self.is_service_itself || authorizer.allows(rules, self.subject(), operation, resource, name)
     }
 
+    /// Whether the operation is allowed on every name that begins with the prefix.
+    pub fn is_allowed_within(&self, operation: Operation, resource: ResourceType, prefix: &str) -> bool {
+        let Some(authorizer) = &self.shared.config.authorizer else { return true };
+        let rules = &self.image.security.acl_index;
+        self.is_service_itself || authorizer.allows_within(rules, self.subject(), operation, resource, prefix)
+    }
+
     pub fn is_allowed_to_cluster(&self, operation: Operation) -> bool {
         self.is_allowed(operation, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
     }

@@ -14,6 +14,7 @@ use thalweg_protocol::messages::{AlterShareGroupOffsetsRequest, OffsetCommitRequ
 use super::Listed;
 use super::commit::{self, Commit, Refusals};
 use super::committed::{self, Offsets, Reader};
+use super::members::{self, Assigned, Member};
 pub use super::target::Target;
 use super::target::{Known, moved};
 use crate::extents::{Extent, Extents};
@@ -70,10 +71,15 @@ pub struct Plan {
     pub changes: Vec<Change>,
     /// The offsets of each change's log.
     logs: Vec<Range<i64>>,
+    /// They keep the fenced members where they are in their other partitions.
+    pins: Pins,
 }
 
 /// The partitions to reset, by topic. `None` stands for all.
 type Partitions = BTreeMap<String, Option<BTreeSet<i32>>>;
+
+/// Offsets by topic and partition.
+type Pins = BTreeMap<String, BTreeMap<i32, i64>>;
 
 /// A reset whose topics are not looked up yet.
 struct Draft<'a> {
@@ -81,6 +87,8 @@ struct Draft<'a> {
     is_share: bool,
     committed: Offsets,
     partitions: Partitions,
+    /// The topic and the index of each further partition that a member to be fenced reads.
+    others: BTreeSet<(String, i32)>,
 }
 
 /// A topic's offsets at its start, at its end, and at the target's time.
@@ -92,9 +100,9 @@ struct Lookups<'a> {
 /// Changes nothing. `all` is the list of groups; a commit creates a group that it lacks. Any failed lookup fails the
 /// plans that need it.
 pub async fn plan(brokers: &mut impl Brokers, all: &[Listed], goals: &[Goal]) -> Vec<Result<Plan>> {
-    let drafts = draft(brokers, all, goals).await;
-    let names: BTreeSet<&str> =
-        drafts.iter().flatten().flat_map(|draft| draft.partitions.keys()).map(String::as_str).collect();
+    let mut drafts = draft(brokers, all, goals).await;
+    find_others(brokers, all, &mut drafts).await;
+    let names: BTreeSet<&str> = drafts.iter().flatten().flat_map(Draft::topics).collect();
     let names = Vec::from_iter(names);
     let topics = Topics::look_up(brokers, &names).await;
 
@@ -128,9 +136,29 @@ async fn draft<'a>(brokers: &mut impl Brokers, all: &[Listed], goals: &'a [Goal]
     let drafts = goals.iter().zip(committed).map(|(goal, committed)| {
         let committed = committed?;
         let is_share = by_name.get(goal.group.as_str()).map_or(goal.creates_share_group, |listed| listed.is_share());
-        Ok(Draft { goal, is_share, partitions: partitions(goal, &committed)?, committed })
+        Ok(Draft { goal, is_share, partitions: partitions(goal, &committed)?, committed, others: BTreeSet::new() })
     });
     drafts.collect()
+}
+
+async fn find_others(brokers: &mut impl Brokers, all: &[Listed], drafts: &mut [Result<Draft<'_>>]) {
+    let running = |draft: &Result<Draft<'_>>| {
+        let draft = draft.as_ref().ok().filter(|draft| draft.goal.members == Members::Fence && !draft.is_share)?;
+        all.iter().find(|listed| listed.group == draft.goal.group)
+    };
+    let groups: Vec<&Listed> = drafts.iter().filter_map(running).collect();
+    if groups.is_empty() {
+        return;
+    }
+
+    let described = members::describe(brokers, &groups).await;
+    for (outcome, described) in drafts.iter_mut().filter(|draft| running(draft).is_some()).zip(described) {
+        match (outcome, described) {
+            (Ok(draft), Ok(described)) => draft.note_members(&described.members),
+            (outcome, Err(error)) => *outcome = Err(error),
+            (Err(_), Ok(_)) => {}
+        }
+    }
 }
 
 /// Commits the plans' offsets.
@@ -167,12 +195,55 @@ impl Goal {
     }
 }
 
+impl Draft<'_> {
+    fn topics(&self) -> impl Iterator<Item = &str> {
+        self.partitions.keys().chain(self.others.iter().map(|(topic, _)| topic)).map(String::as_str)
+    }
+
+    fn note_members(&mut self, members: &[Member]) {
+        let is_fenced = |member: &&Member| {
+            let assigned = member.assigned.iter().map(|assigned| &assigned.topic);
+            assigned.chain(member.subscribed.iter().flatten()).any(|topic| self.partitions.contains_key(topic))
+        };
+        for Assigned { topic, partitions } in members.iter().filter(is_fenced).flat_map(|member| &member.assigned) {
+            let is_reset = |index: &i32| {
+                self.partitions.get(topic).is_some_and(|named| named.as_ref().is_none_or(|it| it.contains(index)))
+            };
+            let others = partitions.iter().filter(|index| !is_reset(index)).map(|index| (topic.clone(), *index));
+            self.others.extend(others);
+        }
+    }
+
+    /// Without a valid commit, a fenced member begins again where its `auto.offset.reset` says, by default at the end.
+    ///
+    /// Returns an offset for each such partition that is empty. In any other, only the member knows its position.
+    fn pins(&self, extents: &Extents) -> Result<Pins> {
+        let (mut pins, mut partitions) = (Pins::new(), Vec::new());
+        for key @ (topic, index) in &self.others {
+            let committed = self.committed.get(key).map(|committed| committed.offset);
+            let Known { earliest, latest, .. } =
+                Lookups { topic, extent: extents.of(topic, None)? }.known(*index, None)?;
+            match committed {
+                Some(offset) if offset >= earliest => {}
+                _ if earliest == latest => _ = pins.entry(topic.clone()).or_default().insert(*index, earliest),
+                _ => partitions.push(format!("{topic}:{index}")),
+            }
+        }
+        if partitions.is_empty() {
+            Ok(pins)
+        } else {
+            Err(Error::Uncommitted { group: self.goal.group.clone(), partitions })
+        }
+    }
+}
+
 impl Plan {
     fn new(draft: Draft<'_>, topics: &Topics, extents: &Extents) -> Result<Self> {
-        let Draft { goal, is_share, committed, partitions } = draft;
+        let pins = draft.pins(extents)?;
+        let Draft { goal, is_share, committed, partitions, .. } = draft;
         let fences_members = goal.members == Members::Fence && !is_share;
         let mut plan =
-            Self { group: goal.group.clone(), is_share, fences_members, changes: Vec::new(), logs: Vec::new() };
+            Self { group: goal.group.clone(), is_share, fences_members, changes: Vec::new(), logs: Vec::new(), pins };
         for (name, named) in partitions {
             let topic = topics.get(&name)?;
             let lookups = Lookups { topic: &name, extent: extents.of(&name, goal.time_ms())? };
@@ -191,7 +262,7 @@ impl Plan {
     }
 
     fn fencing_request(&self) -> AdminRequest {
-        let mut offsets = BTreeMap::<String, BTreeMap<i32, i64>>::new();
+        let mut offsets = self.pins.clone();
         for change in &self.changes {
             offsets.entry(change.topic.clone()).or_default().insert(change.partition, change.after);
         }

@@ -324,9 +324,6 @@ async fn send(visit: &Visit, mut queue: Queue, chosen: Chosen) -> Result<Done> {
         }
     }
 
-    if outcome.is_err() {
-        written.iter_mut().for_each(Receipt::narrow);
-    }
     let unremembered =
         |error| Problem::from(error).hint("The letters were written, and another attempt writes them again.");
     queue.remember(&mut client, &written).await.map_err(unremembered)?;

@@ -233,6 +233,8 @@ impl Switching<'_> {
     /// A dry run reports the refusal in its plan. Returns whether the switch takes place.
     fn decide(&self, plan: &mut SwitchPlan, findings: &Findings, refusal: Option<Refusal>) -> Result<bool> {
         plan.losses = findings.all();
+        let spaces = plan.topics.iter().filter_map(|topic| self.view.image.spaces.of(&topic.name));
+        plan.full_spaces = spaces.filter_map(|info| info.why_full()).collect();
         let refusal = refusal.or_else(|| findings.check(&self.request.accept, self.request.is_forced).err());
         if self.request.is_dry {
             let problems = self.view.status.problems.iter();

@@ -105,7 +105,7 @@ impl Site {
 
     pub(super) fn configured_groups(&mut self) -> Result<Vec<String>> {
         match &self.scope {
-            Some(space) => Ok(wait(spaces::contents(self.cluster.brokers(), &space.name))?.configured_groups),
+            Some(space) => Ok(wait(spaces::contents(self.cluster.brokers(), &space.name, &[]))?.configured_groups),
             None => config::configured_groups(&mut self.cluster),
         }
     }
@@ -125,11 +125,14 @@ impl Site {
         }
     }
 
-    pub(super) fn linked(&mut self) -> Result<Linked> {
+    /// `missing` has the topics that the caller would create.
+    pub(super) fn linked(&mut self, missing: &[String]) -> Result<Linked> {
         let Some(space) = self.scope.clone() else { return self.list_links() };
         let mut linked = unless_denied(self.list_links())?;
-        let contents = wait(spaces::contents(self.cluster.brokers(), &space.name))?;
+        let contents = wait(spaces::contents(self.cluster.brokers(), &space.name, missing))?;
         linked.mirrors.extend(contents.mirrors);
+        linked.awaited.extend(contents.awaited_topics);
+        linked.has_schemas |= contents.has_linked_schemas;
         linked.group_names.extend(contents.linked_groups);
         Ok(linked)
     }
@@ -158,6 +161,8 @@ pub(super) struct Linked {
     pub(super) mirrors: BTreeSet<String>,
     /// The prefix and the topics of each link that copies further topics.
     selections: Vec<(String, Regex)>,
+    /// Such topics, for a user who may not list the links.
+    awaited: BTreeSet<String>,
     /// The groups of each link that copies their settings.
     groups: Vec<Regex>,
     /// Such groups, for a user who may not list the links.
@@ -188,9 +193,9 @@ impl Linked {
 
     /// Whether a link would make a mirror of this name. A local topic would block it.
     pub(super) fn awaits(&self, name: &str) -> bool {
-        self.selections
-            .iter()
-            .any(|(prefix, topics)| name.strip_prefix(prefix).is_some_and(|source| topics.is_match(source)))
+        let selects =
+            |(prefix, topics): &(String, Regex)| name.strip_prefix(prefix).is_some_and(|it| topics.is_match(it));
+        self.awaited.contains(name) || self.selections.iter().any(selects)
     }
 
     pub(super) fn copies_group(&self, name: &str) -> bool {

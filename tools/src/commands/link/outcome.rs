@@ -34,6 +34,7 @@ pub(super) struct Switched {
     /// Those that the operator has accepted.
     losses: Losses,
     notes: Vec<String>,
+    full_spaces: Vec<String>,
     problems: Vec<String>,
 }
 
@@ -85,6 +86,7 @@ impl Switched {
             left_behind,
             losses: plan.losses,
             notes: plan.notes,
+            full_spaces: plan.full_spaces.into_iter().collect(),
             problems: after.problems.iter().filter(|problem| is_about_result(problem, kind)).cloned().collect(),
         })
     }
@@ -118,8 +120,10 @@ impl Switched {
         remarks.extend(self.notes.iter().cloned());
 
         let partitions = count(self.partitions.len() as u64, "partition");
-        let last = format!("{verb} {partitions} in {}; producers can write here\n", time(self.took_ms));
-        let warnings = left_behind_text(&self.left_behind) + &lines("! ", &self.problems);
+        let exception = if self.full_spaces.is_empty() { "" } else { ", except to a full space" };
+        let last = format!("{verb} {partitions} in {}; producers can write here{exception}\n", time(self.took_ms));
+        let warnings =
+            left_behind_text(&self.left_behind) + &lines("! ", &self.problems) + &lines("! ", &self.full_spaces);
         [table.render(), "\n".to_owned(), lines("", &remarks), warnings, render(&self.losses), last].concat()
     }
 
@@ -191,7 +195,7 @@ pub(super) fn plan_text(plan: &SwitchPlan, kind: SwitchKind) -> String {
     };
 
     let last = "this is only the plan: nothing was changed\n".to_owned();
-    let warnings = left_behind_text(&plan.left_behind);
+    let warnings = left_behind_text(&plan.left_behind) + &lines("! ", &Vec::from_iter(plan.full_spaces.clone()));
     [table.render(), "\n".to_owned(), lines("", &remarks), warnings, render(&plan.losses), last].concat()
 }
 

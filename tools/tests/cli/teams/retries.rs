@@ -157,6 +157,41 @@ fn a_running_group_is_reset_and_moved_past_a_record() {
 }
 
 #[test]
+fn no_member_is_fenced_that_has_never_committed_in_a_partition_with_records() {
+    let (broker, operator) = broker();
+    operator.run("topic create orders -p 3").ok();
+    let arguments = [
+        "consume",
+        "orders",
+        "--group",
+        "readers",
+        "-n",
+        "1",
+        "-X",
+        "heartbeat.interval.ms=100",
+        "--from",
+        "end",
+        "-X",
+        "enable.auto.commit=false",
+    ];
+    operator.run("produce orders before-the-group -p 1").ok();
+    operator.run("group reset-offsets readers --topic orders:0 --to-earliest --execute").ok();
+    let member = start(broker.bootstrap(), &arguments);
+
+    let reset = "group reset-offsets readers --running --to-earliest --execute --topic orders";
+    eventually(|| {
+        let outcome = operator.run(&format!("{reset}:0").replace(" --execute", ""));
+        (outcome.code == Some(1)).then_some(()).ok_or_else(|| outcome.to_string())
+    });
+    assert_says(operator.run(&format!("{reset}:0")).failed(), &["committed no valid offset in orders:1"]);
+    operator.run(&format!("{reset}:1")).ok();
+    assert_eq!(finish(member, &arguments).ok(), "before-the-group\n");
+
+    // The empty partition has got an offset.
+    assert_eq!(operator.run("group lag readers --json").json()["groups"][0]["partitions"][2]["committed"], 0);
+}
+
+#[test]
 fn a_reset_that_is_refused_in_part_names_the_partitions_that_it_has_moved() {
     let (operator, _broker) = secured();
     add_user(&operator, "ann");

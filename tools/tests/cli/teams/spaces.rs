@@ -150,6 +150,11 @@ fn a_tenants_file_changes_and_prunes_only_in_its_space() {
     assert_eq!(operator.pipe(file, "apply - --prune --profile shop").ok(), "nothing to change\n");
     let of_operators = "{spaces: {hidden: {}}, topics: {orders: {}, payments: {}}}";
     assert_eq!(operator.pipe(of_operators, "apply - --prune").ok(), "nothing to change\n");
+    operator.run("topic alter shop.new --set segment.ms=7000000").ok();
+    operator.run("config set group shop.kept share.auto.offset.reset=earliest").ok();
+    let listing =
+        "{topics: {orders: {}, payments: {}, shop.new: {config: {}}}, groups: {theirs: {}, shop.kept: {config: {}}}}";
+    assert_eq!(operator.pipe(listing, "apply - --prune").ok(), "nothing to change\n");
     assert_says(operator.pipe("spaces: {shop: {prefix: store.}}", "apply -").failed(), &["would leave space `shop`"]);
     operator.run("topic alter shop.new --unset retention.ms --profile shop").ok();
     assert!(!operator.run("topic describe shop.new").ok().contains("retention.ms"));

@@ -196,6 +196,7 @@ impl ClusterImage {
             self.change_topic(id, |topic| topic.mirror = None)?;
         }
         self.readmit_all(name);
+        self.spaces.disown(name);
         self.links.remove(name);
         Ok(())
     }

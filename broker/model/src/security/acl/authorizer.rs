@@ -39,6 +39,19 @@ impl Authorizer {
             || rules.judge(subject, operation, resource, name).unwrap_or(self.allows_without_rules)
     }
 
+    /// Whether the operation is allowed on every name that begins with the prefix.
+    pub fn allows_within(
+        &self,
+        rules: &AclIndex,
+        subject: Subject<'_>,
+        operation: Operation,
+        resource: ResourceType,
+        prefix: &str,
+    ) -> bool {
+        let mut verdicts = rules.judge_within(subject, operation, resource, prefix);
+        self.super_user(subject.principal).is_some() || verdicts.all(|it| it.unwrap_or(self.allows_without_rules))
+    }
+
     /// Whether the operation is allowed on at least one possible resource of this type.
     pub fn allows_some(
         &self,

@@ -143,11 +143,27 @@ impl AclIndex {
             Verdict::of(of_type.matching(name), subject, operation)
         };
 
-        match verdict {
-            Verdict::Denied | Verdict::NotAllowed => Some(false),
-            Verdict::Unmatched => None,
-            Verdict::Allowed => Some(true),
-        }
+        verdict.is_allowed()
+    }
+
+    /// Like [`Self::judge`], for the names with this prefix: first for those without a narrower pattern, and then for
+    /// each such pattern. Only the later items visit all patterns.
+    pub fn judge_within<'a>(
+        &'a self,
+        subject: Subject<'a>,
+        operation: Operation,
+        resource: ResourceType,
+        prefix: &'a str,
+    ) -> impl Iterator<Item = Option<bool>> {
+        let of_type = self.types.get(&(resource as i8));
+        let wide = of_type.and_then(|of_type| {
+            let patterns = of_type.literal.get(pattern::WILDCARD).into_iter().chain(of_type.prefixes(prefix));
+            Verdict::of(patterns, subject, operation).is_allowed()
+        });
+
+        let names = of_type.into_iter().flat_map(|of_type| of_type.literal.keys().chain(of_type.prefixed.keys()));
+        let narrow = names.filter(move |name| name.starts_with(prefix));
+        [wide].into_iter().chain(narrow.map(move |name| self.judge(subject, operation, resource, name)))
     }
 
     /// One of the subject's groups that has a rule against the operation.
@@ -231,6 +247,14 @@ enum Verdict {
 }
 
 impl Verdict {
+    const fn is_allowed(self) -> Option<bool> {
+        match self {
+            Self::Denied | Self::NotAllowed => Some(false),
+            Self::Unmatched => None,
+            Self::Allowed => Some(true),
+        }
+    }
+
     fn of<'a>(patterns: impl Iterator<Item = &'a OfPattern>, subject: Subject<'_>, operation: Operation) -> Self {
         let mut verdict = Self::Unmatched;
         for pattern in patterns {

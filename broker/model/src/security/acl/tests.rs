@@ -159,6 +159,22 @@ fn some_topic_is_enough_unless_what_denies_covers_it() {
     assert!(some(&["topic literal * alice * all allow", "topic prefixed t alice * write deny"]));
 }
 
+#[test]
+fn a_right_on_a_prefix_covers_every_name_that_it_can_have() {
+    let within = |rules: &[&str]| {
+        let principal = Principal::user("ann");
+        let subject = Subject { principal: &principal, address: IpAddr::from([127, 0, 0, 1]) };
+        Authorizer::default().allows_within(&index(rules), subject, Operation::Describe, ResourceType::Topic, "shop.")
+    };
+    let whole = "topic prefixed shop ann * all allow";
+    assert!(within(&[whole]) && within(&["topic literal * ann * read allow"]));
+    assert!(within(&[whole, "topic literal shop.secret bob * all deny", "topic literal pay ann * all deny"]));
+    assert!(!within(&[whole, "topic literal shop.secret ann * all deny"]));
+    assert!(!within(&[whole, "topic prefixed shop.s * * describe deny"]));
+    assert!(!within(&["topic literal shop.* ann * all allow", "topic literal shop. ann * all allow"]));
+    assert!(!within(&["topic prefixed shop.a ann * all allow"]) && !within(&[]));
+}
+
 /// Every producer without a transactional id asks this.
 #[test]
 fn the_rules_of_others_cost_nothing() {

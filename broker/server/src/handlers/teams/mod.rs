@@ -21,11 +21,10 @@ fn check_level(image: &ClusterImage) -> Result<(), Refused> {
     Err(Refused::new(ErrorCode::UnsupportedVersion, "this needs cluster level 7: upgrade all nodes first"))
 }
 
-/// Whether the client may describe the cluster, or has a right on the space's prefix as a whole.
+/// Whether the client may describe the cluster, or has a right on every topic that the space can have.
 fn may_see(view: &View, space: &Space, operation: Operation) -> bool {
-    // No topic has this name, so only a rule for the prefix or for all topics matches it.
-    let any_topic = format!("{}*", space.prefix);
-    view.is_allowed_to_cluster(Operation::Describe) || view.is_allowed(operation, ResourceType::Topic, &any_topic)
+    view.is_allowed_to_cluster(Operation::Describe)
+        || view.is_allowed_within(operation, ResourceType::Topic, &space.prefix)
 }
 
 pub(super) fn mirrors_among(view: &View, mut names: Vec<String>) -> Vec<String> {

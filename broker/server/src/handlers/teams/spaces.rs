@@ -34,9 +34,9 @@ pub(crate) async fn answer(context: &Context, request: SpaceRequest) -> Result<A
             Ok(AdminReply::Spaces(context.compute(context.core.image().spaces.iter().count(), list).await))
         }
         SpaceRequest::Describe { name } => describe(context, name).await.map(|report| AdminReply::Space(report.into())),
-        SpaceRequest::Contents { name } => {
+        SpaceRequest::Contents { name, missing_topics } => {
             let space = find(context, &name).await?.space;
-            Ok(AdminReply::SpaceContents(context.apart(move |view| contents(view, &space)).await))
+            Ok(AdminReply::SpaceContents(context.apart(move |view| contents(view, &space, missing_topics)).await))
         }
         SpaceRequest::Set { space, previous, is_dry } => {
             set(context, *space, previous, is_dry).await.map(|report| AdminReply::Space(report.into()))
@@ -68,7 +68,7 @@ async fn find(context: &Context, name: &str) -> Result<SpaceStatus, Refused> {
     find(&context.view()).ok_or_else(|| unknown(name))
 }
 
-fn contents(view: &View, space: &Space) -> SpaceContents {
+fn contents(view: &View, space: &Space, mut missing_topics: Vec<String>) -> SpaceContents {
     let image = &view.image;
     let mut contents = SpaceContents::default();
     for topic in image.topics_in(space).filter(|topic| topic.active_mirror().is_some()) {
@@ -77,7 +77,17 @@ fn contents(view: &View, space: &Space) -> SpaceContents {
         }
     }
 
-    let copying = image.links.values().filter(|link| link.state == LinkState::Active && link.spec.follows.offsets);
+    let active = || image.links.values().filter(|link| link.state == LinkState::Active);
+    contents.has_linked_schemas = active().any(|link| link.spec.follows.schemas);
+
+    missing_topics.retain(|name| space.contains(name));
+    for link in active().filter(|link| link.spec.follows.topics) {
+        let Ok(selection) = Selection::parse(&link.spec.topics) else { continue };
+        let is_selected = |name: &mut String| name.strip_prefix(&link.spec.prefix).is_some_and(|it| selection.has(it));
+        contents.awaited_topics.extend(missing_topics.extract_if(.., is_selected));
+    }
+
+    let copying = active().filter(|link| link.spec.follows.offsets);
     let selections: Vec<_> = copying.filter_map(|link| Selection::parse(&link.spec.groups).ok()).collect();
     for group in image.group_configs.keys().filter(|group| space.contains(group)) {
         if !view.is_allowed(Operation::DescribeConfigs, ResourceType::Group, group) {
@@ -109,8 +119,10 @@ async fn set(
 ) -> Result<SpaceReport, Refused> {
     make_current(&context.core).await?;
     let wanted = space.clone();
+    // The command would take the space from its link.
+    let is_unchanged = previous.as_deref() == Some(&space);
     let (command, report) = context.apart(move |view| plan(view, space, previous.as_deref())).await?;
-    if is_dry {
+    if is_dry || is_unchanged {
         return Ok(report);
     }
 

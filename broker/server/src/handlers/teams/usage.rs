@@ -3,10 +3,8 @@
 //! DESCRIBE_CONFIGS on a topic shows all its accounts, and DESCRIBE only the client's own.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use thalweg_cluster::question::usage::{Activity, UsageQuestion, Writers};
-use thalweg_messages::space::Space;
 use thalweg_messages::usage::{
     Account, DAY_MS, TOPICS_PER_REQUEST_MAX, TopicAccount, Total, UnusedTopic, UsageReply, UsageRequest, Volume,
 };
@@ -90,7 +88,8 @@ fn sum_accounts(view: &View, answers: Answers) -> UsageReply {
 fn totals(view: &View, answers: Answers) -> UsageReply {
     let mut reply = without_figures(&answers);
     let sees_all = view.is_allowed_to_cluster(Operation::Describe);
-    let open = view.image.spaces.iter().filter(|info| !sees_all && is_open(view, &info.space));
+    let open =
+        view.image.spaces.iter().filter(|info| !sees_all && may_see(view, &info.space, Operation::DescribeConfigs));
     let open: BTreeSet<String> = open.map(|info| key_of(&info.space)).collect();
 
     let mut sums: BTreeMap<(String, String), Total> = BTreeMap::new();
@@ -116,12 +115,6 @@ fn totals(view: &View, answers: Answers) -> UsageReply {
             .push("Where your rights do not cover a whole space, the figures have only your own usage.".to_owned());
     }
     UsageReply { totals: sums.into_values().collect(), ..reply }
-}
-
-/// Whether the client may see the accounts of all the space's topics. A denial can take one out of its prefix.
-fn is_open(view: &View, space: &Space) -> bool {
-    let may = |topic: &Arc<Topic>| view.is_allowed(Operation::DescribeConfigs, ResourceType::Topic, &topic.name);
-    may_see(view, space, Operation::DescribeConfigs) && view.image.topics_in(space).all(may)
 }
 
 /// The present size of each topic, divided among its writers.

@@ -5,7 +5,7 @@
 
 mod sent;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Instant;
 
@@ -83,6 +83,8 @@ pub struct Queue {
     sent: BTreeMap<i32, SentOffsets>,
     /// For each partition, the start of the run of offsets without an unsent letter that the reader has reached.
     run_starts: BTreeMap<i32, i64>,
+    /// The partition and the offset of each letter that was taken, and has not been written.
+    unwritten: BTreeSet<(i32, i64)>,
 }
 
 /// The offsets that count as sent once a letter is written. Besides its own, they have those of other groups' letters
@@ -115,9 +117,8 @@ impl Origin {
 }
 
 impl Receipt {
-    /// Covers only its own letter afterwards, because an earlier one has not been written.
-    pub const fn narrow(&mut self) {
-        self.offsets.start = self.offsets.end - 1;
+    const fn letter(&self) -> (i32, i64) {
+        (self.partition, self.offsets.end - 1)
     }
 }
 
@@ -181,8 +182,14 @@ impl Queue {
         let found = brokers.topics_named(&names).await;
         let sources = found.found().into_iter().map(|topic| (topic.name.clone(), topic.partitions.len())).collect();
 
-        let mut queue =
-            Self { group: group.to_owned(), topic, sources, sent: BTreeMap::new(), run_starts: BTreeMap::new() };
+        let mut queue = Self {
+            group: group.to_owned(),
+            topic,
+            sources,
+            sent: BTreeMap::new(),
+            run_starts: BTreeMap::new(),
+            unwritten: BTreeSet::new(),
+        };
         queue.sent = queue.load(brokers).await?;
         Ok(queue)
     }
@@ -206,6 +213,7 @@ impl Queue {
     /// Notes a letter that will be sent. Each partition's letters must come here or to [`Self::pass`], in their order.
     pub fn take(&mut self, letter: &Letter) -> Receipt {
         assert!(self.can_send(letter), "a letter goes only to a topic of its group");
+        self.unwritten.insert((letter.partition, letter.offset));
         let start = *self.run_starts.entry(letter.partition).or_insert(letter.offset);
         Receipt { partition: letter.partition, offsets: start..letter.offset + 1 }
     }
@@ -231,8 +239,7 @@ impl Queue {
         i32::try_from(partition_for_key(key, *count)).ok()
     }
 
-    /// The losses of letters that go back to these topics. Without the right to read a topic's settings, it is taken
-    /// for one that is not compacted.
+    /// The losses of letters that go back to these topics.
     ///
     /// Fails at a mirror. The memory follows its queue between the sites, so it must be written where both are writable.
     pub async fn losses(&self, brokers: &mut impl Brokers, topics: &[&str], may_be_aborted: bool) -> Result<Losses> {
@@ -248,14 +255,17 @@ impl Queue {
         let mut losses = Losses::default();
         for topic in topics {
             let settings = topic_settings::if_allowed(brokers, topic, &["cleanup.policy"]).await?;
-            if settings.values().any(|policy| policy.contains("compact")) {
-                let detail = "it is compacted, so a letter replaces the newer records of its key";
-                losses.push(Loss::new(LossKind::RemovedRecords, format!("topic {topic}"), detail));
-            }
+            let detail = match settings.values().next() {
+                Some(policy) if !policy.contains("compact") => continue,
+                Some(_) => "it is compacted, so a letter replaces the newer records of its key",
+                None => {
+                    "you lack DESCRIBE_CONFIGS on it; if it is compacted, a letter replaces its key's newer records"
+                }
+            };
+            losses.push(Loss::new(LossKind::RemovedRecords, format!("topic {topic}"), detail));
         }
         if may_be_aborted {
-            let detail =
-                "it lacks share.isolation.level=read_committed, so a letter may be part of an aborted transaction";
+            let detail = "it has read without share.isolation.level=read_committed, so a letter may be part of an aborted transaction";
             losses.push(Loss::new(LossKind::SplitTransactions, format!("group {}", self.group), detail));
         }
         Ok(losses)
@@ -264,14 +274,17 @@ impl Queue {
     /// Fails if these letters could not be remembered. It writes the memory as it is, to prove the right to that.
     pub async fn prepare(&mut self, brokers: &mut impl Brokers, receipts: &[Receipt]) -> Result<()> {
         let present = self.load(brokers).await?;
-        with_receipts(present.clone(), receipts)?;
+        let mut unwritten = self.unwritten.clone();
+        receipts.iter().for_each(|receipt| _ = unwritten.remove(&receipt.letter()));
+        with_receipts(present.clone(), receipts, &unwritten)?;
         self.store(brokers, &present, receipts).await
     }
 
-    /// A receipt covers the earlier letters of its partition, so those must be written too, or it must be narrowed.
+    /// Takes the receipts of the letters that were written. The others that were taken stay unsent.
     pub async fn remember(&mut self, brokers: &mut impl Brokers, receipts: &[Receipt]) -> Result<()> {
+        receipts.iter().for_each(|receipt| _ = self.unwritten.remove(&receipt.letter()));
         // Another operator may have sent letters meanwhile.
-        let sent = with_receipts(self.load(brokers).await?, receipts)?;
+        let sent = with_receipts(self.load(brokers).await?, receipts, &self.unwritten)?;
         self.store(brokers, &sent, receipts).await?;
         self.sent = sent;
         Ok(())
@@ -323,9 +336,16 @@ impl Queue {
     }
 }
 
-fn with_receipts(mut sent: BTreeMap<i32, SentOffsets>, receipts: &[Receipt]) -> Result<BTreeMap<i32, SentOffsets>> {
-    for receipt in receipts {
-        sent.entry(receipt.partition).or_default().add(receipt.offsets.clone());
+/// A receipt covers the offsets before its letter, back to the last letter that is unwritten.
+fn with_receipts(
+    mut sent: BTreeMap<i32, SentOffsets>,
+    receipts: &[Receipt],
+    unwritten: &BTreeSet<(i32, i64)>,
+) -> Result<BTreeMap<i32, SentOffsets>> {
+    for Receipt { partition, offsets } in receipts {
+        let last_unwritten = unwritten.range((*partition, offsets.start)..(*partition, offsets.end)).next_back();
+        let start = last_unwritten.map_or(offsets.start, |(_, offset)| offset + 1);
+        sent.entry(*partition).or_default().add(start..offsets.end);
     }
     match sent.iter().find(|(_, offsets)| offsets.to_commit().1.len() > METADATA_BYTES_MAX) {
         Some((partition, _)) => Err(Error::TooScattered { partition: *partition }),
@@ -365,4 +385,19 @@ async fn configured_name(brokers: &mut impl Brokers, group: &str) -> Result<Stri
 
     let name = result.configs.into_iter().find_map(|config| config.value.filter(|name| !name.is_empty()));
     name.map(|name| name.to_string()).ok_or_else(|| Error::NoQueue { group: group.to_owned() })
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_letter_splits_the_memory_once() {
+        // Another group has the odd offsets.
+        let written = (0..4000).step_by(2).filter(|offset| *offset != 1000);
+        let receipts: Vec<_> = written.map(|offset| Receipt { partition: 0, offsets: 0..offset + 1 }).collect();
+        let sent = with_receipts(BTreeMap::new(), &receipts, &[(0, 1000), (1, 10)].into()).unwrap();
+        assert_eq!(sent.get(&0).unwrap().to_commit().1, "retried 0+999 2+2998");
+    }
 }

@@ -1,5 +1,6 @@
 //! Copies the spaces that have one of the link's mirrors. The metadata tells the copies from this cluster's own spaces.
 
+use thalweg_messages::link::SET_ASIDE_SUFFIX;
 use thalweg_messages::space::{Space, SpaceList};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, SpaceChange, Topic};
 use thalweg_model::space_rules::{self, check_definition};
@@ -65,11 +66,19 @@ impl Plan {
             covered_mirrors += mirrors;
             unlisted.retain(|copy| copy.name != space.name);
 
-            match image.spaces.named(&space.name) {
+            let is_copying = image.topics_in(&space).any(|topic| is_mirror(topic) && topic.active_mirror().is_some());
+            let present = image.spaces.named(&space.name);
+            let is_in_use = present.iter().map(|info| &*info.space).chain([&space]).any(|it| takes_writes(image, it));
+            match present {
                 Some(present) if *present.space == space => {}
-                Some(present) if present.is_copy_of(link) => plan.copies.push(space),
-                _ if mirrors == 0 => {}
+                None if !is_copying => {}
+                _ if present.is_none_or(|present| present.is_copy_of(link)) && is_in_use => {
+                    let name = &space.name;
+                    plan.omission = Some(format!("space `{name}` is left alone, because its topics take writes here"));
+                }
                 None => plan.copies.push(space),
+                Some(present) if present.is_copy_of(link) => plan.copies.push(space),
+                Some(_) if mirrors == 0 => {}
                 Some(_) => {
                     let name = &space.name;
                     plan.omission = Some(format!(
@@ -80,8 +89,7 @@ impl Plan {
         }
 
         if !list.has_hidden {
-            // The rules stay with the topics that take writes here.
-            unlisted.retain(|copy| image.topics_in(copy).all(|topic| topic.active_mirror().is_some()));
+            unlisted.retain(|copy| !takes_writes(image, copy));
             plan.removals = unlisted.into_iter().map(|copy| copy.name.clone()).collect();
         } else if covered_mirrors < image.mirrors(link).count() {
             let why = "the link's user may not see all of them; allow it to describe the cluster";
@@ -89,6 +97,11 @@ impl Plan {
         }
         plan
     }
+}
+
+/// The rules stay with the topics that take writes here. A switch alone writes to a set-aside topic.
+fn takes_writes(image: &ClusterImage, space: &Space) -> bool {
+    image.topics_in(space).any(|topic| topic.active_mirror().is_none() && !topic.name.contains(SET_ASIDE_SUFFIX))
 }
 
 /// The first bound or budget that the link's mirrors break, and the number of the others.

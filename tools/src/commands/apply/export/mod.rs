@@ -99,7 +99,7 @@ fn add_spaces(site: &mut Site, document: &mut Map, is_whole: bool) -> Result<()>
 
 fn add_topics(site: &mut Site, document: &mut Map) -> Result<()> {
     let mut topics = site.topics()?;
-    let linked = unless_denied(site.linked())?;
+    let linked = unless_denied(site.linked(&[]))?;
     topics.retain(|_, topic| !linked.is_reserved(topic));
     let settings = site.own_settings(&topics.keys().cloned().collect::<Vec<_>>())?;
 

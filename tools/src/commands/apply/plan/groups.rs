@@ -25,8 +25,8 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let mut resets = Batch::new();
     for ((name, place, config), has) in configured.into_iter().zip(site.own_settings_of_groups(&names)) {
         let mut has = has.map_err(place.blame())?;
-        if plan.linked.copies_group(name) {
-            // The others may be the link's.
+        if plan.linked.copies_group(name) || plan.belongs_to_a_team(name) {
+            // The others may be the link's, or the team's.
             has.retain(|entry| config.contains_key(&entry.key));
         }
         has.retain(|entry| config.contains_key(&entry.key) || !plan.spared.keeps_group_setting(name, &entry.key));
@@ -50,7 +50,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let keep = &plan.file.keep.groups;
     let mut extra = existing.clone();
     extra.retain(|name| !wanted.contains_key(*name) && !keep.have(name) && !plan.linked.copies_group(name));
-    extra.retain(|name| !plan.belongs_to_a_team(name));
+    extra.retain(|name| !plan.belongs_to_a_team(name) && !plan.is_protected("group", name));
     plan.check_kept(keep, &existing, &extra)?;
     prune(plan, site, &extra)
 }

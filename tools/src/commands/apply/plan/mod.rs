@@ -125,9 +125,11 @@ impl<'a> Plan<'a> {
     fn compare(file: &'a File, site: &mut Site, pruning: Pruning) -> Result<Self> {
         // The topics come first, so that a link's list has every mirror among them.
         let topics = site.topics()?;
+        let named = file.topics.iter().flatten().map(|(name, _)| name);
+        let missing: Vec<String> = named.filter(|name| !topics.contains_key(*name)).cloned().collect();
         let linked = match pruning {
-            Pruning::On => site.linked()?,
-            Pruning::Off => unless_denied(site.linked())?,
+            Pruning::On => site.linked(&missing)?,
+            Pruning::Off => unless_denied(site.linked(&missing))?,
         };
         let mut plan = Self {
             file,
@@ -199,8 +201,10 @@ impl<'a> Plan<'a> {
     /// Whether the name's space would refuse its deletion. A warning says so.
     fn is_protected(&mut self, kind: &str, name: &str) -> bool {
         let is_protected = self.spaces_of(name).any(|space| space.is_protected);
-        if is_protected {
-            self.warnings.push(format!("{kind} `{name}` is not in the file, and stays because its space is protected"));
+        let warning = format!("{kind} `{name}` is not in the file, and stays because its space is protected");
+        // A subject comes once for each version.
+        if is_protected && self.warnings.last() != Some(&warning) {
+            self.warnings.push(warning);
         }
         is_protected
     }

@@ -9,7 +9,7 @@ use thalweg_protocol::ErrorCode;
 use super::settings::{self, Owner};
 use super::topic_requests::{self as requests, Mode, Named, Update, UpdateKind};
 use super::{Action, Batch, Plan, Pruning, Result, Site};
-use crate::commands::config::Entry;
+use crate::commands::config::{self, Entry};
 use crate::failure::Failure;
 use crate::output::count;
 
@@ -89,8 +89,9 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
 
 /// Takes out the topics that their own setting protects. If the settings cannot be read, the broker still refuses.
 fn leave_protected(plan: &mut Plan<'_>, site: &mut Site, pruned: &mut Vec<&str>) {
-    let names: Vec<String> = pruned.iter().map(|name| (*name).to_owned()).collect();
-    let settings = site.own_settings(&names).unwrap_or_default();
+    let names = pruned.iter().map(|name| (*name).to_owned()).collect();
+    let keys = [DELETION_PROTECTION.to_owned()];
+    let settings = config::describe_topics(&mut site.cluster, &names, &keys).unwrap_or_default();
     let protects = |entry: &Entry| {
         entry.key == DELETION_PROTECTION
             && entry.value.as_deref().is_some_and(|value| value.eq_ignore_ascii_case("true"))
@@ -102,7 +103,9 @@ fn leave_protected(plan: &mut Plan<'_>, site: &mut Site, pruned: &mut Vec<&str>)
 
 /// A file that lacks such a setting does not remove it. The topic may have got it from its space, when it was created.
 fn outlasts_pruning(plan: &Plan<'_>, topic: &str, key: &str) -> bool {
-    key == DELETION_PROTECTION || plan.spaces_of(topic).any(|space| space.defaults.contains_key(key))
+    key == DELETION_PROTECTION
+        || plan.belongs_to_a_team(topic)
+        || plan.spaces_of(topic).any(|space| space.defaults.contains_key(key))
 }
 
 /// The broker validates against the present spaces. If the plan changes those, only the run can tell what they allow.

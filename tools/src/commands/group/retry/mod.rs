@@ -89,6 +89,8 @@ struct Retry<'a> {
     unmatched: Vec<Choice>,
     round: Vec<Outgoing>,
     round_bytes: usize,
+    /// One for each letter that its topic has refused.
+    refusals: Vec<Failure>,
     report: Report,
 }
 
@@ -100,9 +102,22 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 
     let report = Report { queue: queue.topic.name.clone(), executed: arguments.execute, ..Report::default() };
     let unmatched = arguments.letters.clone();
-    let mut retry =
-        Retry { global, arguments, cluster, queue, filter, unmatched, round: Vec::new(), round_bytes: 0, report };
-    if let Err(failure) = retry.read_queue() {
+    let mut retry = Retry {
+        global,
+        arguments,
+        cluster,
+        queue,
+        filter,
+        unmatched,
+        round: Vec::new(),
+        round_bytes: 0,
+        refusals: Vec::new(),
+        report,
+    };
+    let outcome = retry.read_queue();
+    let mut failures = outcome.err().into_iter().chain(retry.refusals);
+    if let Some(failure) = failures.next() {
+        failures.for_each(|refusal| progress::note(format!("warning: {refusal}")));
         let sent = if arguments.execute { retry.report.chosen } else { 0 };
         return Err(failure.also(format_args!("{} sent and remembered", were(sent))));
     }
@@ -235,16 +250,13 @@ impl Retry<'_> {
         let mut written = Vec::new();
         let mut outcome = Ok(());
         for (topic, letters) in by_topic {
-            let mut writer = Writer::new(self.cluster.fork(), self.global.timeout());
+            let mut writer = Writer::new(self.cluster.fork(), self.global.timeout(), &mut self.refusals);
             let result = self.cluster.topic(topic).and_then(|described| writer.write(&described, letters));
             written.extend(writer.written);
             outcome =
                 outcome.and(result.map_err(|failure| failure.context(format_args!("cannot write to topic `{topic}`"))));
         }
 
-        if outcome.is_err() {
-            written.iter_mut().for_each(Receipt::narrow);
-        }
         wait(self.queue.remember(self.cluster.brokers(), &written)).map_err(|failure| {
             failure.also(format_args!("{} written, and will be sent again", were(written.len() as u64)))
         })?;

@@ -12,7 +12,6 @@ use thalweg_protocol::ErrorCode;
 use thalweg_protocol::records::Record;
 
 use crate::failure::Failure;
-use crate::progress;
 
 const BATCH_SIZE_BYTES: usize = 16 << 10;
 /// Each refusal takes a new producer, so a topic that refuses everything ends the command.
@@ -26,15 +25,16 @@ pub(super) struct Outgoing {
     pub(super) receipt: Receipt,
 }
 
-pub(super) struct Writer {
+pub(super) struct Writer<'a> {
     cluster: Cluster,
     timeout: Duration,
+    refusals: &'a mut Vec<Failure>,
     pub(super) written: Vec<Receipt>,
 }
 
-impl Writer {
-    pub(super) const fn new(cluster: Cluster, timeout: Duration) -> Self {
-        Self { cluster, timeout, written: Vec::new() }
+impl<'a> Writer<'a> {
+    pub(super) const fn new(cluster: Cluster, timeout: Duration, refusals: &'a mut Vec<Failure>) -> Self {
+        Self { cluster, timeout, refusals, written: Vec::new() }
     }
 
     pub(super) fn write(&mut self, topic: &Topic, mut letters: Vec<&Outgoing>) -> Result<(), Failure> {
@@ -49,24 +49,26 @@ impl Writer {
         let mut by_partition = BTreeMap::<i32, Vec<&Outgoing>>::new();
         letters.into_iter().for_each(|letter| by_partition.entry(letter.partition).or_default().push(letter));
 
-        let mut refusals = Vec::new();
         for mut letters in by_partition.into_values() {
             while !letters.is_empty()
-                && refusals.len() < REFUSALS_MAX
                 && let Err(error) = self.attempt(topic, &mut letters, 1)
             {
                 if !concerns_one_record(&error) {
                     return Err(interrupted(error));
                 }
                 let Letter { partition, offset, .. } = letters.remove(0).letter;
-                refusals.push(Failure::from(error).context(format_args!("letter {partition}:{offset}")));
+                let what = format!("cannot write to topic `{}`: letter {partition}:{offset}", topic.name);
+                self.refusals.push(Failure::from(error).context(what));
+
+                if self.refusals.len() >= REFUSALS_MAX {
+                    return Err(Failure::new(format!(
+                        "{REFUSALS_MAX} letters were refused, so the others were not tried"
+                    ))
+                    .hint("mend the cause, or choose the letters after them with --letter PARTITION:FIRST-LAST"));
+                }
             }
         }
-
-        let mut refusals = refusals.into_iter();
-        let first = refusals.next();
-        refusals.for_each(|refusal| progress::note(format!("warning: {refusal}")));
-        first.map_or(Ok(()), Err)
+        Ok(())
     }
 
     /// Takes the written letters out of the list. Those are the first ones of each partition.

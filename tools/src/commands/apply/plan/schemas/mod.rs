@@ -25,9 +25,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let existing = versions::fetch(registry)?;
     let changed_levels = plan_levels(plan, registry, wanted)?;
 
-    let is_extra = |(subject, _): &&Key| {
-        !wanted.contains_key(subject) && site.has(subject) && !plan.belongs_to_a_team(without_context(subject))
-    };
+    let is_extra = |(subject, _): &&Key| !wanted.contains_key(subject) && site.has(subject);
     let mut extra: BTreeSet<Key> = existing.keys().filter(is_extra).cloned().collect();
     let mut missing = Vec::new();
     for Comparison { name, last_found, missing: lacking, .. } in compare::all(registry, wanted, &existing)? {
@@ -45,6 +43,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let keep = &plan.file.keep.schemas;
     extra.retain(|key| !keep.have(&key.0) && existing.get(key).is_some_and(|version| !version.deleted));
     extra.retain(|(subject, version)| !plan.spared.keeps_schema(subject, *version));
+    extra.retain(|(subject, _)| !plan.belongs_to_a_team(without_context(subject)));
     extra.retain(|(subject, _)| !plan.is_protected("subject", without_context(subject)));
     let subjects: Vec<&str> = existing.keys().map(|(subject, _)| subject.as_str()).collect();
     plan.check_kept(keep, &subjects, &extra.iter().map(|(subject, _)| subject.as_str()).collect::<Vec<_>>())?;
