@@ -12,6 +12,13 @@ repository=$(realpath "$here/../..")
 
 die() { echo "$*" >&2; exit 2; }
 
+kept=$THALWEG_CACHE/manual
+# The lints and the tutorial can run at the same time.
+make_venv() {
+  mkdir -p "$kept"
+  (cd "$here" && flock 9 && keep_venv "$kept/venv") 9> "$kept/lock"
+}
+
 site() {
   local version=0.5.2
   local root=$THALWEG_CACHE/mdbook-$version
@@ -29,9 +36,16 @@ site() {
 tutorial() {
   [[ -x $1/thalwegd && -x $1/thalweg ]] || die "$1 lacks thalwegd or thalweg"
   [ "$(id -u)" -eq 0 ] || die 'the test makes a network namespace, which needs root'
-  PATH=$(realpath "$1"):$PATH
+  make_venv
+  PATH=$(realpath "$1"):$PATH:$kept/venv/bin
   scratch=$(mktemp --directory)
   trap 'rm -rf "$scratch"' EXIT
+
+  # DuckDB looks there before it downloads an extension.
+  local extensions
+  extensions=$scratch/.duckdb/extensions/$(duckdb -csv -noheader -c "SELECT version() || '/' || platform FROM pragma_platform()")
+  mkdir -p "$extensions"
+  find "$kept/venv" -name '*.duckdb_extension' -exec ln -s {} "$extensions" \;
 
   # In namespaces of their own, all ports are free, no other host can be reached, and no node outlives the test.
   setpriv --pdeathsig KILL unshare --net --pid --fork --kill-child --mount-proc \
@@ -40,14 +54,13 @@ tutorial() {
 }
 
 lint() {
-  local kept=$THALWEG_CACHE/manual
   (cd "$repository" && shellcheck --external-sources "$here/run.sh")
 
   cd "$here"
-  keep_venv "$kept/venv"
+  make_venv
   "$kept/venv/bin/ruff" format --quiet --no-cache --diff
   "$kept/venv/bin/ruff" check --quiet --no-cache
-  local clients=("$repository"/tests/broker/clients/python/{columns,violation}.py)
+  local clients=("$repository"/tests/broker/clients/python/{columns,generated,lake,tables,violation}.py)
   "$kept/venv/bin/ruff" format --quiet --no-cache --config pyproject.toml --diff "${clients[@]}"
   "$kept/venv/bin/ruff" check --quiet --no-cache --config pyproject.toml "${clients[@]}"
   "$kept/venv/bin/mypy" --no-error-summary --cache-dir "$kept/mypy" .

@@ -10,7 +10,8 @@ pub(crate) const USAGE: &str = "\
 usage: thalwegd [--check | --accept-data-loss] [--environment] [server.properties] [--override key=value]...
 
 Without a file: one node, data in ./thalweg-data, Kafka on 127.0.0.1:9092, admin HTTP on 127.0.0.1:9644.
-Without any settings, also the console on 127.0.0.1:8080, the schema registry on 8081 and the HTTP proxy on 8082.
+Without any settings, also the console on 127.0.0.1:8080, the schema registry on 8081, the HTTP proxy on 8082
+and the catalog of tables on 8181.
 The keys are Kafka's; --manual prints a man page with all of them. `thalweg cluster init` writes a cluster's files.
 --environment also takes settings from KAFKA_*, KAFKA_CFG_* and CLUSTER_ID, as Kafka's images do.
 --health exits with 0 if the node with the same THALWEG_HEALTH_SOCKET serves clients.

@@ -16,8 +16,12 @@ pub const SERVICES: &[thalweg_service::Prepare] = &[
     |_| Ok(Box::new(thalweg_remote::start)),
     thalweg_console::prepare,
     thalweg_proxy::prepare,
+    |config| thalweg_tables::prepare(config, TABLES_NEIGHBOURS),
 ];
+
+const TABLES_NEIGHBOURS: thalweg_tables::Neighbours =
+    thalweg_tables::Neighbours { open_files: thalweg_remote::open_files, masks_any: thalweg_console::masks_any };
 
 /// The jobs that the services give to decoders.
 const DECODER_JOBS: &[&[thalweg_decoder::child::Handler]] =
-    &[thalweg_registry::JOBS, thalweg_console::JOBS, thalweg_proxy::JOBS];
+    &[thalweg_registry::JOBS, thalweg_console::JOBS, thalweg_proxy::JOBS, thalweg_tables::JOBS];

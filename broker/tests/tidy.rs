@@ -39,9 +39,10 @@ const CRATES: &[(&str, &str)] = &[
     ("services/proxy", "admin client decoder messages model protocol schema service text"),
     ("services/registry", "client decoder messages model protocol schema service"),
     ("services/remote", "client messages model protocol raft-types replica service storage text"),
+    ("services/tables", "client columns decoder messages model protocol schema service"),
     (
         "broker",
-        "cluster console decoder link model proxy reactor registry remote replica server service storage transport version",
+        "cluster console decoder link model proxy reactor registry remote replica server service storage tables transport version",
     ),
     ("tools/base", "admin client columns messages protocol schema storage text"),
     ("tools", "admin client host messages protocol schema text tools-base version"),

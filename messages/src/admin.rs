@@ -14,6 +14,7 @@ use crate::relay::{Relay, Relayed};
 use crate::remote::{StoreReply, StoreRequest};
 use crate::space::{SpaceContents, SpaceList, SpaceReport, SpaceRequest};
 use crate::spared::{SparedItem, SparedRequest};
+use crate::table::{TableList, TableRequest};
 use crate::usage::{UsageReply, UsageRequest};
 
 pub const API_KEY: i16 = 20_000;
@@ -128,6 +129,7 @@ pub enum AdminRequest {
     /// Deletes `_schemas`, which DeleteTopics refuses.
     DeleteSchemas,
     Space(SpaceRequest),
+    Table(TableRequest),
     Usage(UsageRequest),
     /// Those of these topics that are mirrors, and that the client may describe.
     Mirrors {
@@ -167,6 +169,7 @@ pub enum AdminReply {
     Spaces(SpaceList),
     SpaceContents(SpaceContents),
     Space(Box<SpaceReport>),
+    Tables(TableList),
     Usage(UsageReply),
     Mirrors(Vec<String>),
     /// Kafka's error code, and the reason.

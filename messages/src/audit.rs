@@ -33,6 +33,7 @@ pub const CATEGORIES: &[&str] = &[
     "backup",
     "connector",
     "space",
+    "table",
 ];
 
 /// All actions.
@@ -40,7 +41,7 @@ pub const CATEGORIES: &[&str] = &[
 pub const ACTIONS: &[&str] = &[
     "login.sasl", "login.tls", "login.http", "access.deny",
     "topic.create", "topic.delete", "topic.add_partitions", "topic.delete_records", "topic.invalid_records",
-    "space.set", "space.delete",
+    "space.set", "space.delete", "table.drop",
     "config.alter", "config.replace", "acl.create", "acl.delete", "user.set", "user.delete",
     "token.create", "token.renew", "token.expire", "quota.alter",
     "group.delete", "group.set_offsets", "group.rewind", "group.delete_offsets", "group.remove_member",

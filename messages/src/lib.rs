@@ -15,5 +15,6 @@ pub mod relay;
 pub mod remote;
 pub mod space;
 pub mod spared;
+pub mod table;
 pub mod topics;
 pub mod usage;

@@ -96,6 +96,30 @@ DASHBOARD = board(
             empty=NEEDS_PARTITIONS,
         ),
     ],
+    "Tables",
+    [
+        graph(
+            "Table lag",
+            "The time since the last cut that an Iceberg table has reached.",
+            Unit.SECONDS,
+            {"{{table}}": f"topk(10, {CLUSTER.max('table_lag_seconds', 'table')})"},
+        ),
+        graph(
+            "Table rows",
+            "Rows, and records that could not become rows.",
+            Unit.COUNT,
+            {
+                "{{table}}": f"topk(10, {CLUSTER.max('table_rows', 'table')})",
+                "errors of {{table}}": f"{CLUSTER.max('table_error_rows', 'table')} > 0",
+            },
+        ),
+        graph(
+            "Table size",
+            "The files of each table's current snapshot.",
+            Unit.BYTES,
+            {"{{table}}": f"topk(10, {CLUSTER.max('table_size_bytes', 'table')})"},
+        ),
+    ],
     "Links",
     [
         graph(

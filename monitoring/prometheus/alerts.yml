@@ -350,6 +350,16 @@ groups:
           summary: The HTTP proxy on {{ $labels.instance }} keeps responding with server errors.
           runbook: monitoring/runbooks.md#thalwegproxyfailing
 
+  - name: thalweg-tables
+    rules:
+      - alert: ThalwegTableLagging
+        expr: min by (cluster, table) (thalweg_table_lag_seconds) > 15 * 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Table {{ $labels.table }} of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind its topic.
+          runbook: monitoring/runbooks.md#thalwegtablelagging
+
   - name: thalweg-links
     rules:
       - alert: ThalwegLinkLagging

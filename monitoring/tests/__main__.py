@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from . import checks
 from .cluster import await_health
-from .scenarios import clients, drives, exposition, groups, links, nodes, proxy, registry, remote, security
+from .scenarios import clients, drives, exposition, groups, links, nodes, proxy, registry, remote, security, tables
 from .site import Site, running_site
 
 Scenario = Callable[[Site], None]
@@ -29,6 +29,7 @@ ROUNDS: list[list[Scenario]] = [
         remote.absent_store,
         security.expiring_certificate,
         security.wrong_password,
+        tables.blocked_table,
     ],
     [drives.slow_drive],
     [drives.filling_drive, groups.abandoned_groups, security.full_audit_drive],

@@ -22,6 +22,8 @@ SETTINGS = {
     "auto.create.topics.enable": "false",
     "remote.log.storage.system.enable": "true",
     "thalweg.remote.url": f"file://{STORE}",
+    "thalweg.tables.url": WORK / "tables",
+    "thalweg.tables.interval.ms": 1000,
     # Only the scenario of the store takes cuts.
     "thalweg.remote.upload.interval.ms": -1,
     # Replicas stay where the scenarios put them, and leaders return there quickly.

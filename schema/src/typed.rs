@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use jiff::civil::{Date, DateTime};
 use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
 
 use crate::error::misfit;
 use crate::limits::{COLUMN_DEPTH_MAX, COLUMNS_MAX, Room};
@@ -16,7 +17,8 @@ pub(crate) const MICROS_PER_DAY: i64 = 86_400_000_000;
 const EPOCH: DateTime = jiff::civil::date(1970, 1, 1).at(0, 0, 0, 0);
 
 /// Iceberg's primitive types. Times count microseconds.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Scalar {
     Boolean,
     Int,

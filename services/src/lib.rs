@@ -9,6 +9,7 @@ mod bind;
 pub mod cluster;
 pub mod cut;
 pub mod figures;
+pub mod files;
 pub mod hooks;
 mod host;
 pub mod http;
@@ -65,6 +66,13 @@ pub struct Caller {
     pub address: SocketAddr,
 }
 
+impl Caller {
+    /// A service that acts for itself.
+    pub fn service(name: &str) -> Self {
+        Self { principal: Principal::service(name), address: (Ipv4Addr::LOCALHOST, 0).into() }
+    }
+}
+
 /// A service's request for a connection.
 pub struct Opening {
     pub service: &'static str,
@@ -113,9 +121,10 @@ impl Broker {
         replied.await.map_err(|_| cluster::Error::stopping())
     }
 
-    /// A user's rights, for resources that the service guards itself.
+    /// A user's rights, for resources that the service guards itself. A service that acts for itself has all.
     pub fn rights(&self, caller: &Caller) -> Rights {
-        let Some(authorizer) = self.host.config().authorizer.clone() else { return Rights::default() };
+        let authorizer = self.host.config().authorizer.clone().filter(|_| !caller.principal.is_service());
+        let Some(authorizer) = authorizer else { return Rights::default() };
         let rules = self.host.image().security.acl_index.clone();
         Rights::new(authorizer, rules, Arc::new(caller.principal.clone()), caller.address.ip().to_canonical())
     }
@@ -127,8 +136,7 @@ impl Broker {
 
     /// A client for the service's own data. No access rule or quota applies to it.
     pub fn own_client(&self, service: &'static str, timeout: Duration) -> Client {
-        let caller = Caller { principal: Principal::service(service), address: (Ipv4Addr::LOCALHOST, 0).into() };
-        self.connect(service, caller, timeout, None)
+        self.connect(service, Caller::service(service), timeout, None)
     }
 
     /// Like [`Self::client`], with another limit on opening a connection and on each response.

@@ -22,6 +22,7 @@ pub struct Sockets {
     pub registry: Arc<Places>,
     pub console: Arc<Places>,
     pub proxy: Arc<Places>,
+    pub tables: Arc<Places>,
     pub links: Arc<Places>,
 }
 
@@ -32,6 +33,7 @@ impl Sockets {
             registry: Places::new(shares.registry),
             console: Places::new(shares.console),
             proxy: Places::new(shares.proxy),
+            tables: Places::new(shares.tables),
             links: Places::new(shares.links),
         }
     }

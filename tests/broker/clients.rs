@@ -76,7 +76,7 @@ fn external(suite: &'static str, checks_min: usize, tools: &[Need], command: imp
     }
 }
 
-fn run_suite(suite: &'static str, checks_min: usize, mut command: Command, arguments: [&str; 2]) {
+pub fn run_suite(suite: &'static str, checks_min: usize, mut command: Command, arguments: [&str; 2]) {
     command.args(arguments);
     crate::suite::run(Expected { suite, checks_min, timeout: TIMEOUT }, command, &crate::suite::log_path(suite));
 }
@@ -356,7 +356,7 @@ fn sarama() {
 }
 
 /// A program of the Python suites, in the environment that their clients are installed in.
-fn python_program(program: &str) -> Command {
+pub fn python_program(program: &str) -> Command {
     let dir = install("python", &[PYTHON], &["requirements.txt"], |dir| {
         let mut venv = Command::new(PYTHON_PROGRAM);
         venv.args(["-m", "venv"]).arg(dir.join("venv"));

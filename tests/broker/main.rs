@@ -22,6 +22,7 @@ mod sasl;
 mod scale;
 mod share;
 mod state_memory;
+mod tables;
 mod teams;
 mod transactions;
 mod upgrades;

@@ -8,7 +8,7 @@ pub(crate) use thalweg_tools_base::global::{Global, Source, Sources};
 use crate::commands::access::{acl, quota, role, token, user};
 use crate::commands::{
     apply, audit, cert, cluster, completion, config, consume, debug, drive, elect, group, host, kubernetes, link, log,
-    manual, node, produce, profile, quarantine, reassign, remote, schema, space, top, topic, txn, usage,
+    manual, node, produce, profile, quarantine, reassign, remote, schema, space, table, top, topic, txn, usage,
 };
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
@@ -136,6 +136,9 @@ pub(crate) enum Command {
     /// Rate limits of users, clients and addresses
     #[command(subcommand)]
     Quota(quota::Command),
+    /// Topics as Iceberg tables
+    #[command(subcommand)]
+    Table(table::Command),
     /// Spaces: a team's prefix, with its owner, bounds and budgets
     #[command(subcommand)]
     Space(space::Command),

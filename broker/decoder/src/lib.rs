@@ -28,6 +28,8 @@ pub use self::shelf::{Serial, Shelf, Source};
 
 /// Enough for two schemas of the largest size.
 const DECODER_BYTES_MAX: usize = 512 << 20;
+/// A table's job handles a whole file, and so gets this many times the CPU time of others.
+const TABLE_JOB_FACTOR: u32 = 10;
 
 /// Work for a decoder. Both sides are the same program, so its encoding has no versions.
 pub trait Job: Serialize + DeserializeOwned {
@@ -53,29 +55,39 @@ pub struct Decoders {
     pub registry: Pool,
     pub console: Pool,
     pub proxy: Pool,
+    pub tables: Pool,
+}
+
+/// The uses that only some nodes have.
+#[derive(Clone, Copy, Default)]
+pub struct FurtherUses {
+    pub proxy: bool,
+    pub tables: bool,
 }
 
 impl Decoders {
     /// `memory_bytes` is for all of them together, and `cpu_time` for one job.
-    pub fn new(memory_bytes: usize, cpu_time: Duration, cores: usize, has_proxy: bool) -> Self {
+    pub fn new(memory_bytes: usize, cpu_time: Duration, cores: usize, has: FurtherUses) -> Self {
         // One for each use. Validation has two, because one topic may not use all of them.
-        let fewest = 4 + usize::from(has_proxy);
+        let fewest = 4 + usize::from(has.proxy) + usize::from(has.tables);
         let limits = Limits { memory_bytes: (memory_bytes / fewest).min(DECODER_BYTES_MAX), cpu_time };
         let count = memory_bytes / limits.memory_bytes;
         let for_console = if count > fewest { 2 } else { 1 };
         let for_registry = if count > fewest + 1 { 2 } else { 1 };
-        let for_proxy = usize::from(has_proxy) * if count > fewest + 2 { 2 } else { 1 };
-        let for_validation = (count - for_console - for_registry - for_proxy).min(cores.max(2));
+        let for_proxy = usize::from(has.proxy) * if count > fewest + 2 { 2 } else { 1 };
+        let for_tables = usize::from(has.tables) * (1 + count.saturating_sub(fewest + 3) / 2).min(cores.div_ceil(2));
+        let for_validation = (count - for_console - for_registry - for_proxy - for_tables).min(cores.max(2));
         Self {
             validation: Pool::new("validation", for_validation, limits),
             registry: Pool::new("registry", for_registry, limits),
             console: Pool::new("console", for_console, limits),
             proxy: Pool::new("proxy", for_proxy, limits),
+            tables: Pool::new("tables", for_tables, Limits { cpu_time: cpu_time * TABLE_JOB_FACTOR, ..limits }),
         }
     }
 
-    pub fn figures(&self) -> [Figures; 4] {
-        [&self.validation, &self.registry, &self.console, &self.proxy].map(Pool::figures)
+    pub fn figures(&self) -> [Figures; 5] {
+        [&self.validation, &self.registry, &self.console, &self.proxy, &self.tables].map(Pool::figures)
     }
 
     pub fn resident_bytes(&self) -> usize {
@@ -96,7 +108,8 @@ mod tests {
             (4096, 8, [4, 2, 2]),
             (65_536, 1, [2, 2, 2]),
         ] {
-            let Decoders { validation, registry, console, .. } = Decoders::new(mib << 20, Duration::ZERO, cores, false);
+            let Decoders { validation, registry, console, .. } =
+                Decoders::new(mib << 20, Duration::ZERO, cores, FurtherUses::default());
             assert_eq!([validation.size(), registry.size(), console.size()], sizes, "{mib} MiB");
         }
     }

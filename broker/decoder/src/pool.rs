@@ -78,6 +78,11 @@ impl Pool {
         self.0.size
     }
 
+    /// The limit of each decoder.
+    pub fn memory_bytes(&self) -> usize {
+        self.0.limits.map_or(crate::DECODER_BYTES_MAX, |limits| limits.memory_bytes)
+    }
+
     /// Blocks until a decoder is free and has run the job. The job finds `schemas` on its shelf.
     pub fn run<J: Job>(&self, job: &J, bytes: &[u8], schemas: &[Source]) -> Result<J::Output, Failure> {
         let order = Order { name: J::NAME, fields: &frame::encoded(job), bytes, schemas };

@@ -7,7 +7,7 @@ mod open_files;
 
 use std::time::Duration;
 
-pub use self::open_files::{FileNeeds, FileShares};
+pub use self::open_files::{FileNeeds, FileShares, TABLE_REQUESTS_MAX};
 pub use thalweg_raft_types::Limit;
 
 /// In-flight requests per connection. At the limit, the socket is not read.
@@ -328,6 +328,9 @@ pub const SPACE_ENTRIES_MAX: usize = 64;
 pub const SPACE_TEXT_MAX_BYTES: usize = 256;
 /// Interval between measurements of the spaces that have a budget of bytes.
 pub const SPACE_MEASURE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The tables of a cluster, with the dropped ones whose files still exist.
+pub const TABLES_MAX: usize = 1_000;
 
 /// Interval between checks for idle connections and fetch sessions.
 pub const HOUSEKEEPING_INTERVAL: Duration = Duration::from_millis(500);

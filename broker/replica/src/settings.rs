@@ -146,6 +146,7 @@ pub fn log_config(topic: &TopicConfig) -> LogConfig {
         delete_enabled: topic.cleanup_policy.delete,
         compact_enabled: topic.cleanup_policy.compact,
         compact_before: i64::MAX,
+        hold: None,
         compacts_newest: false,
         has_bulk_appends: false,
         min_cleanable_dirty_ratio: topic.min_cleanable_dirty_ratio,

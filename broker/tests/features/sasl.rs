@@ -346,6 +346,10 @@ fn credentials_and_tokens_are_good_on_every_node() {
     assert!((1..=60_000).contains(&by_token.1), "a session lasts as long as its token: {} ms", by_token.1);
     let refused = by_token.0.wire.ask(3, &CreateDelegationTokenRequest::default());
     assert_eq!(refused.error_code, 64, "no tokens by a token");
+    let of_service = CreateDelegationTokenRequest::default()
+        .with_owner_principal_type(Some("Service".into()))
+        .with_owner_principal_name(Some("tables".into()));
+    assert_eq!(alice.wire.ask(3, &of_service).error_code, 67, "a service passes all rules, so it has no tokens");
 
     for version in 1..=3 {
         let described = alice.wire.ask(version, &DescribeDelegationTokenRequest::default().with_owners(None));

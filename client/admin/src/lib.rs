@@ -26,6 +26,7 @@ pub mod scope;
 pub mod sizes;
 pub mod spaces;
 mod strangers;
+pub mod tables;
 pub mod topic_settings;
 pub mod transactions;
 pub mod trim;

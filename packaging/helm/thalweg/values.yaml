@@ -96,6 +96,10 @@ registry:
 proxy:
   enabled: false
 
+tables:
+  # s3://BUCKET/PREFIX or gs://BUCKET/PREFIX turns Iceberg tables and their catalog on. It shares the access in `remote`.
+  url: ""
+
 remote:
   # s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX turns the remote store on.
   url: ""

@@ -17,6 +17,8 @@ await says greetings get http://localhost:8080/topics
 says Overview get http://127.0.0.1:8080/
 await says '"id":1' register 8081
 await says greetings get http://localhost:8082/topics
+compose exec -T thalweg thalweg topic alter greetings --set thalweg.table.mode=append
+await says greetings get http://localhost:8181/v1/namespaces/thalweg/tables
 
 compose down
 up
@@ -33,6 +35,8 @@ produce 9092 first
 for port in 8080 8180 8280; do await says greetings get "http://localhost:$port/topics"; done
 for port in 8081 8181 8281; do await says '"id":1' register "$port"; done
 for port in 8082 8182 8282; do await says greetings get "http://localhost:$port/topics"; done
+compose exec -T thalweg-2 thalweg topic alter greetings --set thalweg.table.mode=append
+for port in 8083 8183 8283; do await says current-snapshot-id get "http://localhost:$port/v1/namespaces/thalweg/tables/greetings"; done
 
 compose kill thalweg-1
 produce 9192 second -X enable.idempotence=true

@@ -48,6 +48,9 @@ END
 http_proxy_lines() { words 'thalweg[.]proxy[.].*|[A-Za-z]+: 8082' "$@"; }
 equal 'the HTTP proxy' 'containerPort: 8082 port: 8082 thalweg.proxy.listener=0.0.0.0:8082' "$(http_proxy_lines --set proxy.enabled=true)"
 equal 'the HTTP proxy by default' '' "$(http_proxy_lines)"
+table_lines() { words 'thalweg[.]tables[.]listener.*|[A-Za-z]+: 8181' "$@"; }
+equal 'the catalog' 'containerPort: 8181 port: 8181 thalweg.tables.listener=0.0.0.0:8181' "$(table_lines --set tables.url=s3://lake/a)"
+equal 'the catalog by default' '' "$(table_lines)"
 
 ids() { words '\b(runAs[A-Za-z]+|fsGroup)\b' --values "$here/apply.yaml" "$@"; }
 equal 'ids on OpenShift' runAsNonRoot "$(ids --api-versions security.openshift.io/v1)"

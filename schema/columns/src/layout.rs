@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use serde::{Deserialize, Serialize};
 use thalweg_schema::typed::{DataType, Member, Scalar};
 
 use crate::row::{ENVELOPE, Envelope, WHOLE_VALUE};
@@ -11,10 +12,10 @@ use crate::{Error, Result};
 const COLUMNS_MAX: usize = 10_000;
 
 /// Iceberg's field id. No two columns of a table ever have the same.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct ColumnId(pub(crate) i32);
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Column {
     pub(crate) id: ColumnId,
     /// Unique among its siblings, regardless of case.
@@ -24,7 +25,8 @@ pub(crate) struct Column {
     pub(crate) kind: Kind,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Kind {
     Scalar(Scalar),
     Struct(Vec<Column>),
@@ -32,7 +34,7 @@ pub(crate) enum Kind {
     Map { key: Box<Column>, value: Box<Column> },
 }
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Layout {
     pub(crate) envelope: Column,
     /// Those of the value's fields.
@@ -41,7 +43,7 @@ pub struct Layout {
 }
 
 /// The number of ids that were given.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Ids(usize);
 
 impl Default for Layout {
@@ -53,6 +55,11 @@ impl Default for Layout {
 }
 
 impl Layout {
+    /// The highest id of a column.
+    pub const fn last_id(&self) -> usize {
+        self.ids.0
+    }
+
     /// Adds and widens columns, so that they can take values of this type. A failure changes nothing.
     pub fn adopt(&mut self, data_type: &DataType) -> Result<()> {
         let mut ids = self.ids;

@@ -4,10 +4,17 @@ use std::borrow::Cow;
 
 use thalweg_schema::typed::{DataType, Member, Scalar, Value};
 
+use crate::Layout;
+
 /// The name of the column with a record's [`Envelope`].
 pub(crate) const ENVELOPE: &str = "kafka";
 /// The name of the column for a value that has no fields.
 pub(crate) const WHOLE_VALUE: &str = "value";
+
+/// The envelope is every layout's first column, so its members have the same ids in all files.
+pub(crate) const PARTITION_ID: i32 = 2;
+pub(crate) const OFFSET_ID: i32 = 3;
+pub(crate) const KEY_ID: i32 = 5;
 
 /// All of a record but its value.
 pub struct Envelope<'a> {
@@ -60,6 +67,12 @@ fn binary(bytes: Option<&[u8]>) -> Value<'_> {
 /// The type of the rows for records that cannot be decoded.
 pub fn error_type() -> DataType {
     DataType::Struct(vec![Member::new(WHOLE_VALUE, Scalar::Binary), Member::new("reason", Scalar::String)])
+}
+
+pub fn error_layout() -> Layout {
+    let mut layout = Layout::default();
+    layout.adopt(&error_type()).expect("it has few columns");
+    layout
 }
 
 pub fn error_value<'a>(value: &'a [u8], reason: &'a str) -> Value<'a> {

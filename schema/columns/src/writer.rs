@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use parquet::basic::{Compression, LogicalType, Repetition, ZstdLevel};
-use parquet::file::properties::WriterProperties;
+use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{Type, TypePtr};
 use thalweg_schema::typed::{DataType, Member, Scalar, Value};
@@ -72,8 +72,7 @@ impl<W: Write + Send> Writer<W> {
         let all = || layout.columns.iter().chain([&layout.envelope]);
         let fields = all().map(|column| parquet_type(column, Repetition::OPTIONAL)).collect::<Result<_>>()?;
         let schema = Type::group_type_builder("table").with_fields(fields).build()?;
-        let properties = WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default())).build();
-        let file = SerializedFileWriter::new(out, schema.into(), properties.into())?;
+        let file = SerializedFileWriter::new(out, schema.into(), properties())?;
 
         let leaves = all().flat_map(scalars_of).map(Leaf::new).collect();
         let envelope_start = layout.columns.iter().flat_map(scalars_of).count();
@@ -123,6 +122,12 @@ impl<W: Write + Send> Writer<W> {
         self.buffer.size_bytes = 0;
         Ok(())
     }
+}
+
+/// A file has no index of its pages, so a merge can copy its row groups as they are.
+pub(crate) fn properties() -> Arc<WriterProperties> {
+    let builder = WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
+    builder.set_statistics_enabled(EnabledStatistics::Chunk).set_offset_index_disabled(true).build().into()
 }
 
 /// The types of a column's leaves, in the order of the file.

@@ -41,9 +41,9 @@ use thalweg_service::{Broker, Start};
 use tokio::task::LocalSet;
 
 use self::problem::Problem;
-pub use self::records::JOBS;
 #[cfg(any(test, feature = "fuzzing"))]
 pub use self::records::fuzzing;
+pub use self::records::{JOBS, masks_any};
 pub use self::settings::ConsoleSettings;
 
 /// The name of the service, in client ids and the audit log.

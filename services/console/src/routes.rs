@@ -5,7 +5,7 @@ use futures::future::LocalBoxFuture;
 use self::Class::{Change, Login, Page, Step, Upload};
 use crate::http::Reply;
 use crate::pages::{
-    access, connect, groups, links, nodes, overview, partitions, schemas, settings, store, teams, topics,
+    access, connect, groups, links, nodes, overview, partitions, schemas, settings, store, tables, teams, topics,
 };
 use crate::problem::Result;
 use crate::visit::Visit;
@@ -82,6 +82,9 @@ const ROUTES: &[Route] = routes! {
     "groups/*/delete" Change groups::delete,
     "groups/*/letters" Step records::letters,
     "groups/*/retry" Change records::retry,
+
+    "tables" Page tables::list,
+    "tables/*" Page tables::show,
 
     "spaces" Page teams::list,
     "create-space" Change teams::create,

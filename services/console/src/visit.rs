@@ -7,7 +7,6 @@ use bytes::Bytes;
 use hyper::HeaderMap;
 use serde::de::DeserializeOwned;
 use thalweg_client::driver::Client;
-use thalweg_messages::link::set_aside;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_model::security::acl::{Acl, Operation, ResourceType, Rights, permission};
 use thalweg_service::{Caller, Denial};
@@ -79,17 +78,6 @@ impl Visit {
 
     pub(crate) fn image(&self) -> Arc<ClusterImage> {
         self.console.broker.host().image()
-    }
-
-    /// The name counts besides the setting, because a mirror or a former queue has letters but lacks the setting.
-    pub(crate) fn may_hold_dead_letters(&self, topic: &str) -> bool {
-        let (image, config) = (self.image(), self.console.broker.host().config());
-        let prefix = config.share.dead_letter_queue_prefix.as_str();
-        if !prefix.is_empty() && topic.contains(prefix) {
-            return true;
-        }
-        let names = set_aside::originals(topic).map(|original| original.stem).chain([topic]);
-        names.filter_map(|name| image.topic(name)).any(|known| config.topic_config(&known.configs).takes_dead_letters)
     }
 
     pub(crate) fn may(&self, operation: Operation, on: On<'_>) -> bool {

@@ -39,6 +39,7 @@ SETTINGS = {
     "auto.leader.rebalance.enable": "false",
     "remote.log.storage.system.enable": "true",
     "thalweg.remote.upload.interval.ms": -1,
+    "thalweg.tables.interval.ms": 2000,
 }
 OWN_SETTINGS = {
     2: {
@@ -153,6 +154,9 @@ def member(folder, number):
         "thalweg.console.listener": f"127.0.0.1:{18080 + number}",
         "thalweg.registry.listener": f"127.0.0.1:{18180 + number}",
         "thalweg.remote.url": f"file://{folder / 'store'}",
+        "thalweg.tables.url": folder / "tables",
+        "thalweg.tables.listener": f"127.0.0.1:{18280 + number}",
+        "thalweg.tables.security.listener": "PLAINTEXT",
         "thalweg.cores": 1,
     }
     (folder / "store").mkdir(exist_ok=True)

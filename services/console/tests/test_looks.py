@@ -13,6 +13,7 @@ from cluster import Node
 
 SECTIONS = ["", "nodes", "topics", "groups", "schemas", "access", "access/rules", "access/roles", "access/check"]
 SECTIONS += ["access/quotas", "access/clients", "access/transactions", "access/audit", "spaces", "usage", "flow"]
+SECTIONS += ["tables"]
 
 
 def inspect_all(page, state, addresses):

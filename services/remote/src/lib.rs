@@ -39,7 +39,7 @@ mod upload;
 pub use self::error::{Error, Result};
 pub use self::node::Node;
 pub use self::parts::Parts;
-pub use self::service::start;
+pub use self::service::{open_files, start};
 pub use self::settings::{RemoteSettings, StoreUrl};
 pub use self::site::{Listing, PageToken, Site, Store, Stored};
 pub use self::transfer::Progress;

@@ -44,7 +44,13 @@ impl HostCheck {
         names.extend(http.console_url.iter().map(|url| without_port(&url.host).to_owned()));
         names.extend(config.advertised_listeners.iter().map(|listener| listener.address.host.clone()));
 
-        let bound = [&config.admin_listener, &http.registry.address, &http.console.address, &http.proxy.address];
+        let bound = [
+            &config.admin_listener,
+            &http.registry.address,
+            &http.console.address,
+            &http.proxy.address,
+            &http.tables.address,
+        ];
         names.extend(bound.into_iter().flatten().map(|address| address.host.clone()));
         Self { open_to, names }
     }

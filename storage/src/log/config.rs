@@ -27,6 +27,8 @@ pub struct LogConfig {
     pub compact_enabled: bool,
     /// Compaction leaves the segments alone that end after this offset. A mirror may still be rewound to it.
     pub compact_before: i64,
+    /// Records that a reader has yet to get.
+    pub hold: Option<ReaderHold>,
     /// The newest segment is sealed and compacted once `max.compaction.lag.ms` has passed for it. Replicas roll at
     /// different offsets, so one of them could otherwise keep a value for ever that the others have erased.
     pub compacts_newest: bool,
@@ -51,6 +53,13 @@ pub struct LocalRetention {
     pub bytes: i64,
 }
 
+/// Retention and compaction leave the segments alone that end after an offset, until a date. A full drive overrules it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReaderHold {
+    pub offset: i64,
+    pub until_ms: i64,
+}
+
 impl Default for LogConfig {
     /// Kafka's defaults.
     fn default() -> Self {
@@ -67,6 +76,7 @@ impl Default for LogConfig {
             delete_enabled: true,
             compact_enabled: false,
             compact_before: i64::MAX,
+            hold: None,
             compacts_newest: false,
             has_bulk_appends: false,
             min_cleanable_dirty_ratio: 0.5,

@@ -59,7 +59,7 @@ pub use self::commit::LogStartError;
 pub(crate) use self::compact::plan::Cleanable;
 pub use self::compact::{Compacted, CompactionBudget};
 pub(crate) use self::compact::{Pace, Swaps, compact, seal_overdue, settle_swaps};
-pub use self::config::{LocalRetention, LogConfig};
+pub use self::config::{LocalRetention, LogConfig, ReaderHold};
 pub use self::copy::Moving;
 pub(crate) use self::copy::{LogCopy, remove_dir};
 pub(crate) use self::damage::{check_files, contain};

@@ -111,7 +111,15 @@ impl PartitionLog {
             excess = excess.saturating_sub(span.size_bytes);
             fits
         });
-        all.iter().take(old + beyond.count()).next_back().map_or(KafkaOffset::ZERO, |span| span.end)
+        let held_from = self.held_from(now);
+        let mut expired = all.iter().take(old + beyond.count());
+        expired.rfind(|span| span.end <= held_from).map_or(KafkaOffset::ZERO, |span| span.end)
+    }
+
+    /// The offset from which the records wait for a reader.
+    pub(super) fn held_from(&self, now: Moment) -> KafkaOffset {
+        let hold = self.config.hold.filter(|hold| now.agreed_date().is_none_or(|date| date.0 < hold.until_ms));
+        KafkaOffset(hold.filter(|_| !self.shared.is_disk_full()).map_or(i64::MAX, |hold| hold.offset))
     }
 
     /// All segments, oldest first.

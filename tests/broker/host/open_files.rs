@@ -30,6 +30,7 @@ fn the_shares_fit_any_limit_and_none_is_empty() {
                 has_registry: true,
                 has_console: true,
                 has_proxy: true,
+                has_tables: true,
                 has_store: true,
             };
             let shares = FileShares::new(limit, &needs);

@@ -155,6 +155,11 @@ impl ObjectStore {
             .env("AWS_CONFIG_FILE", nothing.display())
     }
 
+    /// The bucket's name, and the server's URL, user and secret, for another client.
+    pub fn access(&self) -> [String; 4] {
+        [BUCKET.to_owned(), format!("http://{}", self.proxy), USER.to_owned(), SECRET.to_owned()]
+    }
+
     /// The lines of a profile that an S3 server accepts.
     pub fn profile() -> String {
         format!("aws_access_key_id = {USER}\naws_secret_access_key = {SECRET}\n")

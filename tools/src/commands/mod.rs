@@ -22,6 +22,7 @@ pub(crate) mod reassign;
 pub(crate) mod remote;
 pub(crate) mod schema;
 pub(crate) mod space;
+pub(crate) mod table;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod txn;
@@ -59,6 +60,7 @@ pub(crate) fn run(cli: Cli) -> Result<(), Failure> {
         Command::Role(command) => access::role::run(&global, &command),
         Command::Quota(command) => access::quota::run(&global, &command),
         Command::Space(command) => space::run(&global, &command),
+        Command::Table(command) => table::run(&global, &command),
         Command::Usage(arguments) => usage::run(&global, &arguments),
         Command::Apply(arguments) => apply::run(&global, &arguments),
         Command::Export(arguments) => apply::export::run(&global, &arguments),

@@ -9,6 +9,9 @@ thalweg_registry_security_listener: ""
 thalweg_proxy: false
 thalweg_proxy_port: 8082
 thalweg_proxy_security_listener: ""
+thalweg_tables_url: ""
+thalweg_tables_port: 8181
+thalweg_tables_security_listener: ""
 thalweg_console: false
 thalweg_console_port: 8080
 thalweg_console_security_listener: ""

@@ -50,6 +50,15 @@ argument_specs:
       thalweg_proxy_security_listener:
         type: str
         description: Name of the listener whose address, TLS and users the HTTP proxy shares
+      thalweg_tables_url:
+        type: str
+        description: The place of Iceberg tables, as a URL with s3://, gs:// or file://
+      thalweg_tables_port:
+        type: int
+        description: Port of the catalog of tables
+      thalweg_tables_security_listener:
+        type: str
+        description: Name of the listener whose address, TLS and users the catalog shares
       thalweg_console:
         type: bool
         description: Whether this broker serves the console

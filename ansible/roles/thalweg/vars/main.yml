@@ -85,6 +85,15 @@ __thalweg_proxy_host: >-
 __thalweg_proxy_properties: >-
   {{ {'thalweg.proxy.listener': __thalweg_proxy_host ~ ':' ~ thalweg_proxy_port,
       'thalweg.proxy.security.listener': __thalweg_proxy_security} if thalweg_proxy | bool else {} }}
+# So does the catalog of tables.
+__thalweg_tables_url: "{{ thalweg_properties['thalweg.tables.url'] | default(thalweg_tables_url) }}"
+__thalweg_tables_security: "{{ thalweg_properties['thalweg.tables.security.listener'] | default(thalweg_tables_security_listener) }}"
+__thalweg_tables_host: >-
+  {{ __thalweg_listeners | select('match', (__thalweg_tables_security | regex_escape) ~ '://', ignorecase=true)
+     | first | default(__thalweg_listeners[0]) | regex_replace('^.*//|:[0-9]+$', '') | default('0.0.0.0', true) }}
+__thalweg_tables_properties: >-
+  {{ {'thalweg.tables.url': thalweg_tables_url, 'thalweg.tables.listener': __thalweg_tables_host ~ ':' ~ thalweg_tables_port,
+      'thalweg.tables.security.listener': __thalweg_tables_security} if thalweg_tables_url else {} }}
 # Without TLS the console binds to 127.0.0.1, for a tunnel or a proxy. With it, it binds like the registry.
 __thalweg_console_security: "{{ thalweg_properties['thalweg.console.security.listener'] | default(thalweg_console_security_listener) }}"
 __thalweg_console_shared: >-
@@ -102,8 +111,9 @@ __thalweg_console_properties: >-
 __thalweg_remote_url: "{{ thalweg_properties['thalweg.remote.url'] | default(thalweg_remote_url) }}"
 __thalweg_remote_properties: >-
   {{ {'thalweg.remote.url': thalweg_remote_url, 'remote.log.storage.system.enable': true} if thalweg_remote_url else {} }}
-# The role does not make it: an absent mount must not become a store on the host's own drive.
-__thalweg_remote_dirs: "{{ [__thalweg_remote_url] | select('match', 'file://') | map('regex_replace', '^file://', '-') | list }}"
+# The role does not make them: an absent mount must not become a store on the host's own drive.
+__thalweg_remote_dirs: >-
+  {{ [__thalweg_remote_url, __thalweg_tables_url] | select('match', 'file://|/') | map('regex_replace', '^(file://)?/', '-/') | list }}
 __thalweg_written_dirs: "{{ thalweg_data_dirs + [thalweg_properties['thalweg.wal.dir'] | default('')] | select | list }}"
 __thalweg_encryption_property: "{{ {} if thalweg_encryption == 'none' else {'thalweg.encryption.required': true} }}"
 # A host that loses io_uring must not become slower unnoticed. RHEL ships it switched off, and the role leaves that choice to the operator.
@@ -122,7 +132,7 @@ __thalweg_all_properties: >-
   {{ __thalweg_own_properties
      | combine(__thalweg_rack_property, __thalweg_admin_property, __thalweg_registry_properties, __thalweg_console_properties)
      | combine(__thalweg_proxy_properties, __thalweg_remote_properties, __thalweg_encryption_property, __thalweg_backend_property)
-     | combine(__thalweg_secret_property, __thalweg_open_property, thalweg_properties) }}
+     | combine(__thalweg_tables_properties, __thalweg_secret_property, __thalweg_open_property, thalweg_properties) }}
 
 # Where the command line on this host reaches its broker, and where the broker says that it is ready.
 __thalweg_bootstrap: >-

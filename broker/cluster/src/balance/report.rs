@@ -65,6 +65,7 @@ pub async fn answer_as_balancer(host: &impl BalanceHost, request: &AdminRequest)
         | AdminRequest::Quarantine(_)
         | AdminRequest::DeleteSchemas
         | AdminRequest::Space(_)
+        | AdminRequest::Table(_)
         | AdminRequest::Usage(_)
         | AdminRequest::Mirrors { .. }
         | AdminRequest::ResetGroup { .. }

@@ -116,7 +116,8 @@ impl BrokerTarget {
 
 /// Refuses a setting of a topic or a group that the nodes of release 0.4.0 would ignore.
 pub fn check_known_before_level_7(set: &Overrides) -> Result<(), AlterError> {
-    const NEW: [&str; 4] = ["thalweg.deletion.", "thalweg.validation.", "thalweg.share.", "thalweg.deadletterqueue."];
+    const NEW: [&str; 5] =
+        ["thalweg.deletion.", "thalweg.validation.", "thalweg.share.", "thalweg.deadletterqueue.", "thalweg.table."];
     match set.keys().find(|key| NEW.iter().any(|prefix| key.starts_with(prefix))) {
         Some(key) => Err(AlterError::config(format!("{key} needs cluster level 7: upgrade all nodes first."))),
         None => Ok(()),
@@ -364,8 +365,14 @@ fn check_topic(before: &Overrides, overrides: &Overrides, layers: &BrokerLayers)
             config.min_compaction_lag_ms, config.max_compaction_lag_ms
         )));
     }
-    let was_tiered = TopicConfig::resolve_leniently(before, layers).remote_storage_enable;
-    config.check_tiering(was_tiered, layers).map_err(AlterError::config)
+
+    let before = TopicConfig::resolve_leniently(before, layers);
+    if config.table_mode != "none" && config.table_mode != before.table_mode && !layers.is_set("thalweg.tables.url") {
+        return Err(AlterError::config(
+            "thalweg.table.mode needs a place for tables: set thalweg.tables.url on all nodes",
+        ));
+    }
+    config.check_tiering(before.remote_storage_enable, layers).map_err(AlterError::config)
 }
 
 /// Kafka's `DynamicBrokerConfig.validateConfigs`, which reports every error as INVALID_REQUEST (KAFKA-13609).

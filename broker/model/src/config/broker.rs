@@ -364,6 +364,10 @@ impl Config {
         self.max_connections.min(self.file_shares().clients)
     }
 
+    pub fn has_tables(&self) -> bool {
+        self.layers.is_set("thalweg.tables.url")
+    }
+
     pub fn file_needs(&self) -> FileNeeds {
         FileNeeds {
             cores: self.cores,
@@ -375,6 +379,7 @@ impl Config {
             has_registry: self.http.registry.address.is_some(),
             has_console: self.http.console.address.is_some(),
             has_proxy: self.http.proxy.address.is_some(),
+            has_tables: self.has_tables(),
             has_store: self.remote.has_url,
         }
     }

@@ -40,7 +40,7 @@ const FILE_SIZE_MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// immediately.
 const WITHOUT_A_FILE: &str = "group.initial.rebalance.delay.ms=0";
 const WITHOUT_SETTINGS: &str = "thalweg.console.listener=127.0.0.1:8080\nthalweg.registry.listener=127.0.0.1:8081\n\
-    thalweg.proxy.listener=127.0.0.1:8082";
+    thalweg.proxy.listener=127.0.0.1:8082\nthalweg.tables.listener=127.0.0.1:8181\nthalweg.tables.url=./thalweg-tables";
 
 /// The loaded settings and the warnings about them.
 #[derive(Debug)]
@@ -125,6 +125,7 @@ impl Config {
         loaded.config.http.registry.is_optional |= is_bare;
         loaded.config.http.console.is_optional = is_bare;
         loaded.config.http.proxy.is_optional = is_bare;
+        loaded.config.http.tables.is_optional = is_bare;
         Ok(loaded)
     }
 

@@ -21,6 +21,9 @@ const ADMIN_CONNECTIONS_MAX: usize = 64;
 const REGISTRY_CONNECTIONS_MAX: usize = 8192;
 const CONSOLE_CONNECTIONS_MAX: usize = 512;
 const PROXY_CONNECTIONS_MAX: usize = 8192;
+const CATALOG_CONNECTIONS_MAX: usize = 512;
+/// The tables' requests to their store at one time.
+pub const TABLE_REQUESTS_MAX: usize = 8;
 const LINK_CONNECTIONS_MAX: usize = 8192;
 const STORE_CONNECTIONS_MAX: usize = 1024;
 
@@ -35,6 +38,7 @@ pub struct FileNeeds {
     pub has_registry: bool,
     pub has_console: bool,
     pub has_proxy: bool,
+    pub has_tables: bool,
     pub has_store: bool,
 }
 
@@ -45,6 +49,7 @@ impl FileNeeds {
         let further_decoders = self.cores.saturating_sub(2);
         PROCESS_FILES
             + further_decoders
+            + if self.has_tables { TABLE_REQUESTS_MAX } else { 0 }
             + copying_files
             + self.listeners_and_locks
             + self.cores * (REACTOR_FILES + REACH_FILES + self.wal_files_per_core)
@@ -75,6 +80,8 @@ pub struct FileShares {
     pub proxy: usize,
     /// The proxy's connections to the cluster.
     pub proxy_cluster: usize,
+    /// The catalog's connections.
+    pub tables: usize,
     /// Connections above their rate quota, until their delayed close.
     pub throttled: usize,
     pub clients: usize,
@@ -106,6 +113,7 @@ impl FileShares {
             console: part(needs.has_console, 32, CONSOLE_CONNECTIONS_MAX),
             proxy: part(needs.has_proxy, 16, PROXY_CONNECTIONS_MAX),
             proxy_cluster: part(needs.has_proxy, 16, PROXY_CONNECTIONS_MAX * FILES_PER_SERVICE_CONNECTION),
+            tables: part(needs.has_tables, 128, CATALOG_CONNECTIONS_MAX),
             throttled: (rest / 128).min(QUOTA_CONNECTIONS_HELD_MAX),
             clients: 0,
         };
@@ -115,7 +123,7 @@ impl FileShares {
     }
 
     /// Each share with its name in metrics.
-    pub const fn by_name(&self) -> [(&'static str, usize); 17] {
+    pub const fn by_name(&self) -> [(&'static str, usize); 18] {
         [
             ("fixed", self.fixed),
             ("segments", self.segments),
@@ -132,6 +140,7 @@ impl FileShares {
             ("console", self.console),
             ("proxy", self.proxy),
             ("proxy_cluster", self.proxy_cluster),
+            ("tables", self.tables),
             ("throttled", self.throttled),
             ("clients", self.clients),
         ]

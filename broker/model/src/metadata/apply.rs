@@ -200,6 +200,7 @@ impl ClusterImage {
             Command::ChangeLink { change } => self.change_link(change).map(|()| Outcome::Done),
             Command::ChangeRemote { change } => self.change_remote(change).map(|()| Outcome::Done),
             Command::ChangeSpace { change } => self.change_space(change),
+            Command::ChangeTable { change } => self.change_table(change),
             Command::SetSecretsKey { id } => {
                 self.secrets_key = Some(id);
                 Ok(Outcome::Done)
@@ -333,6 +334,7 @@ impl ClusterImage {
                 fence: None,
                 succession: super::Succession::default(),
                 origin: None,
+                table_hold: None,
             }),
         );
         // Takes the marks out of the settings.

@@ -9,7 +9,9 @@ use thalweg_messages::admin::NodeState;
 use thalweg_messages::spared::SparedItem;
 use uuid::Uuid;
 
-use crate::metadata::{ClusterLevel, ForkStep, Generation, LinkChange, RemoteCommand, SecurityChange, SpaceChange};
+use crate::metadata::{
+    ClusterLevel, ForkStep, Generation, LinkChange, RemoteCommand, SecurityChange, SpaceChange, TableChange,
+};
 
 impl Command {
     /// A no-op used as a barrier: after its outcome arrives, the proposer has all earlier commands.
@@ -234,6 +236,10 @@ pub enum Command {
     /// Requires cluster level 7.
     ChangeSpace {
         change: SpaceChange,
+    },
+    /// Requires cluster level 7.
+    ChangeTable {
+        change: TableChange,
     },
     /// Names the operator's key that encrypts later secrets. Requires cluster level 5.
     SetSecretsKey {

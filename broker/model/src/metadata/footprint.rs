@@ -103,6 +103,7 @@ impl ClusterImage {
             | Command::SetFeatures { .. }
             | Command::RaiseLevel { .. }
             | Command::ChangeRemote { .. }
+            | Command::ChangeTable { .. }
             | Command::SetSecretsKey { .. }
             | Command::SetSpared { .. }
             | Command::AllocateProducerIds { .. } => 0,

@@ -25,6 +25,7 @@ mod secrets;
 mod security;
 mod spaces;
 mod spared;
+mod tables;
 mod unchanged;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +52,9 @@ pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 pub use spaces::{SpaceChange, SpaceInfo, Spaces};
 pub use spared::SPARED_PER_COMMAND_MAX;
+pub use tables::{
+    Objection, Table, TableChange, TableFiles, TableHold, TableLocation, TableProgress, TableTarget, Tables,
+};
 use thalweg_messages::admin::NodeState;
 use thalweg_messages::spared::SparedItem;
 use thalweg_protocol::{LeaderEpoch, NodeId, PartitionIndex};
@@ -97,6 +101,7 @@ pub struct ClusterImage {
     moved: OrdMap<MovedName, links::Moved>,
     pub remote: RemoteImage,
     pub spaces: Spaces,
+    pub tables: Tables,
     /// The items that `thalweg apply --prune` must not delete.
     spared: OrdSet<SparedItem>,
     /// The topic and the index of each partition's group. Ordered, so that a walk over the groups stays in the CPU's cache.
@@ -131,6 +136,8 @@ pub struct Topic {
     pub succession: Succession,
     /// Present if the topic was restored from the remote store.
     pub origin: Option<Arc<Origin>>,
+    /// Present if the topic has a table. It follows from that table's progress.
+    pub table_hold: Option<Arc<TableHold>>,
 }
 
 /// With `Eq`, a topic that two images share is compared by its address.

@@ -17,7 +17,7 @@ use super::links::Moved;
 use super::{
     Branch, Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Forks, Generation, LeftSource, Link, LostHistory,
     Marks, Mirror, MovedBy, MovedName, Origin, PartitionInfo, Recovery, RemoteImage, Seat, SecurityChange, Succession,
-    Topic,
+    Table, TableLocation, Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -125,6 +125,14 @@ pub enum ImageRecord {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         link: Option<String>,
     },
+    /// It follows its topic, which it holds. Absent below cluster level 7, like the next one.
+    Table {
+        table: Box<Table>,
+    },
+    DroppedTable {
+        id: Uuid,
+        location: TableLocation,
+    },
     DeletedIncarnation {
         group: u64,
         incarnation: u64,
@@ -209,6 +217,7 @@ impl ClusterImage {
             moved,
             remote,
             spaces,
+            tables,
             spared,
             groups: _,
             topics_version,
@@ -266,6 +275,7 @@ impl ClusterImage {
                 fence,
                 succession,
                 origin,
+                table_hold: _,
             } = topic.as_ref();
             let partitions = partitions.iter().map(PartitionRecord::of).collect();
             let (name, configs) = (name.to_string(), configs.clone());
@@ -314,6 +324,7 @@ impl ClusterImage {
                 is_full: info.is_full,
                 link: info.link.clone(),
             }))
+            .chain(tables.records())
             .chain(deleted_incarnations)
     }
 
@@ -391,10 +402,13 @@ impl ClusterImage {
                     fence,
                     succession,
                     origin,
+                    table_hold: None,
                 };
                 self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
             ImageRecord::Space { space, is_full, link } => self.insert_space(space, is_full, link),
+            ImageRecord::Table { table } => self.insert_table(*table),
+            ImageRecord::DroppedTable { id, location } => _ = self.tables.dropped.insert(id, location),
             ImageRecord::Spared { items } => self.spared.extend(items),
             ImageRecord::DeletedIncarnation { group, incarnation } => {
                 self.deleted_incarnations.insert(GroupId(group), Incarnation(incarnation));

@@ -92,6 +92,9 @@ pub struct Origin {
     pub ends: Vec<i64>,
     /// No restored batch has a higher leader epoch.
     pub epoch: i32,
+    /// The id that the topic had in the store. It needs cluster level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic_id: Option<Uuid>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -62,7 +62,7 @@ use thalweg_protocol::records::BatchRules;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId, PartitionIndex};
 use thalweg_raft::Membership;
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
-use thalweg_storage::log::{DirectAppends, LogRef};
+use thalweg_storage::log::{DirectAppends, LogRef, ReaderHold};
 pub use verification::Beginning;
 pub use watchers::{Changes, Watchers};
 
@@ -226,6 +226,11 @@ impl Partition {
         let mut log_config = self.held_for_link(settings::log_config(&self.config));
         // Cuts read the recent history of the coordinators' logs.
         log_config.compacts_newest = OwnTopic::of(topic).is_none() && log_config.max_compaction_lag_ms < i64::MAX;
+        let table_hold = topic.table_hold.as_ref().filter(|_| topic.table_mode().is_some());
+        log_config.hold = table_hold.map(|hold| ReaderHold {
+            offset: hold.offset(self.index() as usize),
+            until_ms: hold.since_ms.saturating_add(self.config.table_wait_ms),
+        });
         self.log.borrow_mut().set_config(log_config);
         self.adopt_leadership(info);
         self.replicas.clone_from(&info.replicas);

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
-use thalweg_decoder::Decoders;
+use thalweg_decoder::{Decoders, FurtherUses};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::ClusterImage;
@@ -52,7 +52,7 @@ impl Services {
                 config.decoders.memory_bytes,
                 config.decoders.cpu_time,
                 config.cores,
-                config.http.proxy.address.is_some(),
+                FurtherUses { proxy: config.http.proxy.address.is_some(), tables: config.has_tables() },
             ),
             brake: Brake::default(),
             jobs: jobs.into(),

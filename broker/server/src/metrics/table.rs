@@ -218,7 +218,7 @@ metrics! {
         registry_memory_limit_bytes: Gauge[], "Memory at which registrations are refused";
         registry_skipped_records_total: Counter[], "Records of _schemas that are unreadable or reuse an id";
         registry_refused_batches_total: Counter[], "Produced batches that failed schema validation";
-        decoders: Gauge[purpose], "Child processes that parse schemas and decode records: for validation, registry, console or proxy";
+        decoders: Gauge[purpose], "Child processes that parse schemas and decode records: for validation, registry, console, proxy or tables";
         decoder_resident_memory_bytes: Gauge[purpose], "Memory of the decoders";
         decoder_jobs_total: Counter[purpose], "Jobs that the decoders were given";
         decoder_failures_total: Counter[purpose, cause],
@@ -230,6 +230,14 @@ metrics! {
         proxy_consumers: Gauge[], "Consumer instances and event streams";
         proxy_consumers_limit: Gauge[], "Number at which further instances and streams are refused";
         proxy_memory_bytes: Gauge[purpose], "Memory of unwritten and of unread records";
+    }
+    "Tables" {
+        table_lag_seconds: Peak[table], "Time since the last cut that the table has reached, while it should follow its topic";
+        table_blocked: Peak[table], "1 if a problem keeps the table from following its topic";
+        table_rows: Peak[table], "Rows in the table's current snapshot";
+        table_error_rows: Peak[table], "Records that went to the table of errors";
+        table_size_bytes: Peak[table], "Size of the files in the table's current snapshot";
+        table_missed_offsets: Peak[table], "Offsets that the topic had deleted before the table could read them";
     }
     "Connections and clients" {
         connections: Gauge[core], "Open connections";

@@ -10,6 +10,7 @@ mod per_core;
 mod process;
 mod remote;
 mod replicas;
+mod tables;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -33,6 +33,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     report_logs(series, shared);
     super::links::report(series, shared);
     super::remote::report(series, shared);
+    super::tables::report(series, shared);
     if let Some(registry) = shared.services.hooks.registry.get() {
         report_registry(series, &registry.figures());
     }
@@ -81,6 +82,7 @@ fn report_open_files(series: &mut Series, shared: &Shared) {
         ("registry", &sockets.registry),
         ("console", &sockets.console),
         ("proxy", &sockets.proxy),
+        ("tables", &sockets.tables),
     ] {
         series.add(Metric::open_files, &[share.into()], places.used());
         series.add(Metric::http_connections_evicted_total, &[share.into()], places.evictions());

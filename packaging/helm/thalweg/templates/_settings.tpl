@@ -65,9 +65,10 @@ thalweg.console.url: {{ quote . }}
 {{- end }}
 {{- end }}
 
-{{- with $values.remote.url }}
-remote.log.storage.system.enable: true
-thalweg.remote.url: {{ quote . }}
+{{- with ($values.tables).url }}
+thalweg.tables.url: {{ quote . }}
+thalweg.tables.listener: 0.0.0.0:8181
+{{- end }}
 {{- with $values.remote.endpoint }}
 thalweg.remote.endpoint: {{ quote . }}
 {{- end }}
@@ -77,6 +78,9 @@ thalweg.remote.region: {{ quote . }}
 {{- with $values.remote.credentialsSecret }}
 thalweg.remote.credentials.file: /etc/thalweg/secrets/{{ . }}/credentials
 {{- end }}
+{{- with $values.remote.url }}
+remote.log.storage.system.enable: true
+thalweg.remote.url: {{ quote . }}
 {{- with $values.remote.keySecret }}
 thalweg.remote.key.file: /etc/thalweg/secrets/{{ . }}/keys
 {{- end }}

@@ -18,7 +18,7 @@
 {{- fail "the console needs tls.enabled, or the https address of a proxy in console.url" }}
 {{- end }}
 {{- end }}
-{{- if and (not $values.remote.url) (or $values.remote.endpoint $values.remote.credentialsSecret $values.remote.keySecret) }}
+{{- if and (not $values.remote.url) (not ($values.tables).url) (or $values.remote.endpoint $values.remote.credentialsSecret $values.remote.keySecret) }}
 {{- fail "the remote store needs remote.url" }}
 {{- end }}
 {{- if and $values.tls.enabled (not $values.tls.existingSecret) (ne $values.tls.principal "User:CN=thalweg-node") }}

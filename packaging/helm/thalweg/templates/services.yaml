@@ -32,6 +32,9 @@ spec:
     {{- if .Values.proxy.enabled }}
     - {name: proxy, port: 8082}
     {{- end }}
+    {{- if (.Values.tables).url }}
+    - {name: tables, port: 8181}
+    {{- end }}
 {{- $external := .Values.external }}
 {{- /* A leaving node serves its clients until the hook `shrink` has emptied it. */}}
 {{- $annotations := merge (dict) ($external.annotations | default dict) (dict "argocd.argoproj.io/sync-options" "PruneLast=true") }}

@@ -110,6 +110,9 @@ spec:
             {{- if .Values.proxy.enabled }}
             - {name: proxy, containerPort: 8082}
             {{- end }}
+            {{- if (.Values.tables).url }}
+            - {name: tables, containerPort: 8181}
+            {{- end }}
           # A day: a restart helps neither a long recovery nor a node that waits for its peers.
           startupProbe:
             httpGet: {path: /ready, port: admin}

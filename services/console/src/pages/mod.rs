@@ -11,5 +11,6 @@ mod runbooks;
 pub(crate) mod schemas;
 pub(crate) mod settings;
 pub(crate) mod store;
+pub(crate) mod tables;
 pub(crate) mod teams;
 pub(crate) mod topics;

@@ -34,6 +34,9 @@ mod target;
 mod upload;
 mod write;
 
+pub use self::masks::masks_any;
+pub(crate) use self::masks::may_hold_dead_letters;
+
 use thalweg_decoder::child::Handler;
 
 pub(crate) use self::copy::{copy, send_again};

@@ -140,7 +140,7 @@ fn section_of(path: &str) -> &str {
     match path.split('/').next().unwrap_or_default() {
         "partitions" => "",
         "balance" => "nodes",
-        "create-topic" => "topics",
+        "create-topic" | "tables" => "topics",
         "create-space" | "usage" | "flow" => "spaces",
         "register-schema" | "set-compatibility" => "schemas",
         section => section,

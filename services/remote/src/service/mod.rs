@@ -4,6 +4,7 @@ mod backend;
 mod credentials;
 mod directory;
 mod failure;
+mod files;
 mod http;
 mod site;
 mod source;
@@ -27,6 +28,7 @@ use thalweg_storage::log::{AbortedTransaction, RemoteError, RemoteReader, Wanted
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
+pub use self::files::open_files;
 use self::site::{Local, read_keys};
 use self::source::Stores;
 use crate::settings::RemoteSettings;

@@ -71,7 +71,7 @@ impl RemoteSettings {
 }
 
 impl StoreUrl {
-    fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         if let Some(dir) = text.strip_prefix("file://") {
             return (dir.starts_with('/') && dir.len() > 1).then(|| Self::Directory(dir.into()));
         }

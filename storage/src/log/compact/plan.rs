@@ -81,9 +81,10 @@ impl PartitionLog {
         self.is_overdue(std::iter::once(newest), now) && !self.is_spared(newest, now)
     }
 
-    /// Whether `min.compaction.lag.ms`, or a mirror's possible rewind, keeps compaction away from the segment.
+    /// Whether `min.compaction.lag.ms`, a mirror's possible rewind or a reader keeps compaction away from the segment.
     fn is_spared(&self, segment: &Segment, now: Moment) -> bool {
-        self.is_too_young(segment, now) || segment.content.next_offset.0 > self.config.compact_before
+        let end = segment.content.next_offset;
+        self.is_too_young(segment, now) || end.0 > self.config.compact_before || end > self.held_from(now)
     }
 
     /// The log holds only the newest record of each key, and no aborted records, up to this offset.

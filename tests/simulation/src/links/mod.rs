@@ -18,6 +18,7 @@ mod site;
 mod sites;
 mod source;
 mod store;
+mod tables;
 mod teams;
 mod wire;
 

@@ -14,7 +14,7 @@ use super::restores::Backup;
 use super::sites::{Sites, seed_of};
 use super::store::StoreBug;
 use super::wire::Periods;
-use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST, groups, operator, teams};
+use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST, groups, operator, tables, teams};
 use crate::draw::{Draw, Feature, Features};
 use crate::model::Verdict;
 use crate::run::{HOSTS, Run, current_history};
@@ -58,6 +58,8 @@ pub(crate) enum Twist {
     ActiveActive,
     /// Spaces and delayed records meet storms and a failover. Only the tests of `teams` choose this twist.
     Teams,
+    /// The linked topics have Iceberg tables. Only the tests of `tables` choose this twist.
+    Tables,
 }
 
 impl Plot {
@@ -97,6 +99,7 @@ pub(crate) fn run(draw: &Draw, seen: &mut Seen) -> Verdict {
         None if draw.plot.twist == Twist::MovedGroups => groups::move_to_standby(&mut sites),
         None if draw.plot.twist == Twist::ActiveActive => groups::active_active(&mut sites),
         None if draw.plot.twist == Twist::Teams => teams::play(&mut sites),
+        None if draw.plot.twist == Twist::Tables => tables::play(&mut sites, draw),
         None => sites.play(draw),
     };
 

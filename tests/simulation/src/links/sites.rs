@@ -75,6 +75,10 @@ impl Services {
                 store.connect(site());
             }
 
+            if let Some(lake) = self.wire.lake.get() {
+                lake.connect(site(), run.is_calm);
+            }
+
             let mut nodes = self.wire.nodes.borrow_mut();
             let known = nodes.entry((self.site, process.first().birth.node)).or_default();
             if run.has(Feature::Link) && known.strong_count() == 0 {

@@ -1,6 +1,6 @@
 //! Requests of links, to their own cluster and to others. They are delayed, reordered and lost.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -18,6 +18,7 @@ use uuid::Uuid;
 use super::LinkFault;
 use super::entries::SimEntries;
 use super::site::Threads;
+use super::tables::{self, Lake};
 use crate::process::SimCore;
 use crate::run::Run;
 
@@ -56,6 +57,8 @@ pub(super) struct Wire {
     pub(super) records: RefCell<BTreeMap<(Uuid, Record), Bytes>>,
     /// The links of each site's hosts. They end with their processes.
     pub(super) nodes: RefCell<Nodes>,
+    /// Set if the run has tables.
+    pub(super) lake: OnceCell<Rc<Lake>>,
 }
 
 impl Wire {
@@ -83,6 +86,8 @@ impl Wire {
         remote.unnamed_retention = self.periods.unnamed_retention.unwrap_or(remote.unnamed_retention);
         remote.collection_interval = self.periods.collection_interval.unwrap_or(remote.collection_interval);
         config.set_service(remote);
+
+        config.set_service(tables::settings());
 
         let config = Arc::new(config);
         known.insert(core.birth.node, Arc::clone(&config));

@@ -105,7 +105,7 @@ impl Reader<'_> {
         if networks.is_empty() {
             return Err(invalid(BALANCED, &listeners.join(","), format!("it needs {BALANCERS}")));
         }
-        known.extend(["registry", "console", "proxy"].map(str::to_owned));
+        known.extend(["registry", "console", "proxy", "tables"].map(str::to_owned));
         match listeners.iter().find(|name| !known.iter().any(|other| other.eq_ignore_ascii_case(name))) {
             Some(unknown) => Err(invalid(BALANCED, unknown, format!("must be one of: {}", known.join(", ")))),
             None => Ok(LoadBalancers { networks, listeners }),

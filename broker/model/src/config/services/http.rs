@@ -10,6 +10,8 @@ pub struct HttpSettings {
     pub registry: HttpListener,
     pub console: HttpListener,
     pub proxy: HttpListener,
+    /// The catalog of tables.
+    pub tables: HttpListener,
     /// `thalweg.console.url`
     pub console_url: Option<PublicUrl>,
     /// `thalweg.http.host.names`
@@ -61,6 +63,7 @@ impl Reader<'_> {
             registry: self.http_listener("registry", listeners)?,
             console: self.http_listener("console", listeners)?,
             proxy: self.http_listener("proxy", listeners)?,
+            tables: self.http_listener("tables", listeners)?,
             console_url: self.public_url("thalweg.console.url")?,
             host_names: self.list("thalweg.http.host.names")?,
         })

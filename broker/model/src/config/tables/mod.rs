@@ -36,7 +36,7 @@ pub use retired::usage_of_foreign;
 pub use synonyms::{Synonym, broker_synonyms, topic_synonyms};
 pub use topic::{TOPIC_SYNONYMS, TopicConfig};
 
-use self::services::{console, proxy, registry};
+use self::services::{console, proxy, registry, tables};
 use super::schema::ConfigKey;
 
 /// The keys of one area of the reference page.
@@ -67,6 +67,7 @@ const BROKER_AREAS: &[Area] = &[
     Area { title: "Audit log", keys: audit::KEYS },
     Area { title: "Schema registry", keys: registry::KEYS },
     Area { title: "HTTP proxy", keys: proxy::KEYS },
+    Area { title: "Tables", keys: tables::KEYS },
     Area { title: "Console", keys: console::KEYS },
     Area { title: "Internal", keys: internal::KEYS },
 ];

@@ -32,8 +32,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Addresses or networks of [load balancers](../setup/load-balancers.md), such as `10.0.0.5,10.1.0.0/24`. Their \
          connections must begin with a header of the PROXY protocol, whose address counts as the client's."
     "thalweg.load.balancer.listeners": List = Is(""), Any, Medium, ReadOnly, Used;
-        "Listeners behind those load balancers: names from `listeners`, `registry`, `console` and `proxy`. If empty, \
-         all of `listeners`."
+        "Listeners behind those load balancers: names from `listeners`, `registry`, `console`, `proxy` and `tables`. \
+         If empty, all of `listeners`."
     "thalweg.oauth.groups.claim": String = Unset, Any, Medium, ReadOnly, Used;
         "Claim of OAuth and OpenID tokens that lists the user's [groups](../security/groups.md), such as `groups` or \
          `realm_access.roles`. If unset, users have no groups."

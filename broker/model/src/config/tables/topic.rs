@@ -206,6 +206,26 @@ topic_settings! {
         "Whether `retention.ms` and `retention.bytes` delete nothing. A restore sets it, so that old records stay. \
          It is a mark in the topic's metadata, which only a request that names it changes."
         field retention_paused: bool;
+    "thalweg.table.erase.ms": Long = Is("86400000"), AtLeast(0), Low, ClusterWide, Used;
+        "Time after which the table's files are rewritten without the rows that were replaced or deleted."
+        field table_erase_ms: i64;
+    "thalweg.table.fields": String = Is(""), Any, Low, ClusterWide, Used;
+        "The only fields and headers that the table has, separated by commas. `kafka.key` names the record's key. If \
+         empty, it has all."
+        field table_fields: String;
+    "thalweg.table.mode": String = Is("none"), OneOf(&["none", "append", "upsert"]), Medium, ClusterWide, Used;
+        "Whether the topic has an Iceberg table, with a row for each record (`append`) or for each key (`upsert`)."
+        field table_mode: String;
+    "thalweg.table.snapshot.retention.ms": Long = Is("21600000"), AtLeast(0), Low, ClusterWide, Used;
+        "Time for which a snapshot of the table can still be read after the next one."
+        field table_snapshot_retention_ms: i64;
+    "thalweg.table.values": String = Is("auto"), OneOf(&["auto", "schema", "bytes"]), Low, ClusterWide, Used;
+        "Whether the table decodes values with the registry's schemas, or keeps their bytes. `auto` decodes them once \
+         the subject `TOPIC-value` exists."
+        field table_values: String;
+    "thalweg.table.wait.ms": Long = Is("86400000"), AtLeast(0), Low, ClusterWide, Used;
+        "Time for which retention and compaction spare the records that the table lacks, after it has last caught up."
+        field table_wait_ms: i64;
     "thalweg.write.caching": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
         "Whether a batch is acknowledged as soon as all replicas have it in memory. It is lost if most of them crash \
          before they have written it. Transactions and internal topics stay durable."

@@ -8,6 +8,7 @@ use thalweg_messages::quarantine::QuarantineRequest;
 use thalweg_messages::remote::{Job, Source, StoreRequest};
 use thalweg_messages::space::{Space, SpaceRequest};
 use thalweg_messages::spared::SparedRequest;
+use thalweg_messages::table::TableRequest;
 use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_model::security::acl::ResourceType;
 use thalweg_protocol::error::ErrorCode;
@@ -38,6 +39,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         }
         AdminRequest::Space(SpaceRequest::Set { space, is_dry: false, .. }) => space_entry(space),
         AdminRequest::Space(SpaceRequest::Delete { name }) => Entry::new("space.delete", "space", name),
+        AdminRequest::Table(TableRequest::Drop { name, .. }) => Entry::new("table.drop", "table", name),
         AdminRequest::DeleteSchemas => Entry::topic("topic.delete", SCHEMAS_TOPIC),
         AdminRequest::KeepMetadata { node } => Entry::node("cluster.recover_metadata", *node),
         AdminRequest::Diagnostics(request) => return diagnostics_entry(request, this_node),
@@ -48,6 +50,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         AdminRequest::ResetGroup { .. } => return None,
         AdminRequest::Nodes
         | AdminRequest::Space(_)
+        | AdminRequest::Table(TableRequest::List)
         | AdminRequest::Usage(_)
         | AdminRequest::Mirrors { .. }
         | AdminRequest::Balance

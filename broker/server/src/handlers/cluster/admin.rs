@@ -22,7 +22,7 @@ use thalweg_reactor::{join_all, unblock};
 use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recover_without_store};
 use thalweg_service::http::json::count_values;
 
-use super::{audit_log, diagnostics, links, passwords, quarantine, spared, store};
+use super::{audit_log, diagnostics, links, passwords, quarantine, spared, store, tables};
 use crate::audit::Entry;
 use crate::cores::Shared;
 use crate::handlers::audited;
@@ -165,6 +165,7 @@ fn authorize(view: &View, request: &AdminRequest) -> Result<(), ErrorCode> {
     view.check_cluster(match *request {
         // Each of its items is authorized by itself.
         AdminRequest::Spared(_)
+        | AdminRequest::Table(_)
         | AdminRequest::Usage(_)
         | AdminRequest::Mirrors { .. }
         | AdminRequest::ResetGroup { .. } => return Ok(()),
@@ -233,6 +234,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         },
         AdminRequest::Spared(request) => spared::answer(context, request).await,
         AdminRequest::Space(request) => teams::spaces::answer(context, request).await,
+        AdminRequest::Table(request) => tables::answer(context, request).await,
         AdminRequest::Usage(request) => teams::usage::answer(context, request).await.map(AdminReply::Usage),
         AdminRequest::Mirrors { topics } => {
             Ok(AdminReply::Mirrors(context.compute(topics.len(), |view| teams::mirrors_among(view, topics)).await))

@@ -33,3 +33,4 @@ struct PartitionSlot {
     topic: usize,
     partition: usize,
 }
+mod tables;

@@ -97,7 +97,8 @@ fn check_names(view: &View, request: &CreateDelegationTokenRequest, owner: &Prin
     if is_for_another && view.check(Operation::CreateTokens, ResourceType::User, &owner.to_string()).is_err() {
         return Err(ErrorCode::DelegationTokenAuthorizationFailed);
     }
-    if request.renewers.iter().any(|renewer| &*renewer.principal_type != Principal::USER) {
+    // A service is above all rules.
+    if owner.is_service() || request.renewers.iter().any(|renewer| &*renewer.principal_type != Principal::USER) {
         return Err(ErrorCode::InvalidPrincipalType);
     }
     Ok(())

@@ -201,7 +201,7 @@ async fn look_up_token(
     let settings = config.sasl.tokens.as_ref()?;
     let (image, now_ms) = (core.image(), core.wall_clock().0);
     let token = image.security.tokens.get(token_id).filter(|token| !token.has_expired(now_ms))?;
-    let principal = Arc::new(Principal::parse(&token.owner)?);
+    let principal = Arc::new(Principal::parse(&token.owner).filter(|owner| !owner.is_service())?);
     let identity = Identity {
         token_id: Some(token_id.to_owned()),
         expires_ms: Some(token.expiry_timestamp_ms),

@@ -122,7 +122,7 @@ impl<'a> Connector<'a> {
         let settings: BTreeMap<String, Option<String>> = self.cluster.get(self.resource("config")).await?;
         let is_sink = status.kind.as_deref() == Some("sink");
         let hides_messages = quotes::may_quote_masked_fields(&visit.console.settings, is_sink, &settings, |topic| {
-            visit.may_hold_dead_letters(topic)
+            crate::records::may_hold_dead_letters(&visit.console.broker.host().config(), &visit.image(), topic)
         });
 
         let class = settings.get("connector.class").cloned().flatten().unwrap_or_default();

@@ -65,6 +65,7 @@ pub(crate) fn page(visit: &Visit, topic: &Topic) -> Page {
         .tab(true, Link::new("Partitions", path(name, "")))
         .tab(true, Link::new("Consumers", path(name, "/consumers")))
         .tab(true, Link::new("Users", path(name, "/users")))
+        .tab(visit.image().tables.named.contains_key(name), Link::new("Table", super::tables::path(name)))
         .tab(visit.may(Operation::DescribeConfigs, on), Link::new("Settings", path(name, "/settings")))
 }
 
@@ -111,7 +112,9 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         .link(Some(Link::new(label, visit.query.with(&[("internal", toggled), ("page", "")]).at("topics"))))
         .empty("No topics yet", "Choose Create topic, or run `thalweg topic create greetings`.")
         .filtered(!visit.sees_all_topics());
-    let page = Page::new("Topics").action(may_create(visit), Link::new("Create topic", "create-topic").primary());
+    let page = Page::new("Topics")
+        .action(visit.console.broker.host().config().has_tables(), Link::new("Tables", "tables"))
+        .action(may_create(visit), Link::new("Create topic", "create-topic").primary());
     Ok(page.notices(figures.gaps()).block(table.html(visit)).live(figures.is_complete()).reply(visit))
 }
 

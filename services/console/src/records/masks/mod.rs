@@ -5,14 +5,20 @@
 mod disguises;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use thalweg_messages::link::set_aside;
+use thalweg_messages::table::KEY_FIELD;
+use thalweg_model::config::Config;
+use thalweg_model::metadata::ClusterImage;
 use thalweg_schema::OPAQUE_MEMBER;
 use thalweg_schema::json::{Json, Members};
 use thalweg_schema::limits::PAYLOAD_DEPTH_MAX;
 
 use self::disguises::{decodings, has_words, unescaped};
 use crate::limits::DECODED_BYTES_MAX;
+use crate::settings::ConsoleSettings;
 use crate::visit::Visit;
 
 pub(super) const MASK: &str = "••••";
@@ -40,11 +46,33 @@ fn letters(name: &str) -> String {
     name.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
+/// Whether the console hides one of these fields in the topic's records. `None` stands for all fields.
+pub fn masks_any(config: &Config, image: &ClusterImage, topic: &str, fields: Option<&BTreeSet<String>>) -> bool {
+    let masks = Masks::of_topic(config, image, topic);
+    fields.map_or(!masks.is_empty(), |fields| {
+        !masks.is_empty() && fields.iter().any(|field| masks.hides(if field == KEY_FIELD { "key" } else { field }))
+    })
+}
+
+/// The name counts besides the setting, because a mirror or a former queue has letters but lacks the setting.
+pub(crate) fn may_hold_dead_letters(config: &Config, image: &ClusterImage, topic: &str) -> bool {
+    let prefix = config.share.dead_letter_queue_prefix.as_str();
+    if !prefix.is_empty() && topic.contains(prefix) {
+        return true;
+    }
+    let names = set_aside::originals(topic).map(|original| original.stem).chain([topic]);
+    names.filter_map(|name| image.topic(name)).any(|known| config.topic_config(&known.configs).takes_dead_letters)
+}
+
 impl Masks {
-    /// A dead letter can be a copy of any topic's record, so its queue has the masks of all topics.
     pub(super) fn of(visit: &Visit, topic: &str) -> Self {
-        let settings = &visit.console.settings;
-        if visit.may_hold_dead_letters(topic) {
+        Self::of_topic(&visit.console.broker.host().config(), &visit.image(), topic)
+    }
+
+    /// A dead letter can be a copy of any topic's record, so its queue has the masks of all topics.
+    fn of_topic(config: &Config, image: &ClusterImage, topic: &str) -> Self {
+        let settings = config.service::<ConsoleSettings>();
+        if may_hold_dead_letters(config, image, topic) {
             return Self::new(&settings.fields_masked_anywhere(), settings.fields_allowed_everywhere().as_deref());
         }
         Self::new(&settings.masked_fields(topic), settings.allowed_fields(topic).as_deref())

@@ -98,7 +98,8 @@ impl<S: Site> Lead<S> {
             let id = *ids.entry(topic.name.clone()).or_insert_with(|| site.unique_id());
             match placed {
                 Ok(assignments) => {
-                    let (name, configs, origin) = (topic.name.clone(), topic.configs.clone(), origin(seed, topic));
+                    let (name, configs, origin) =
+                        (topic.name.clone(), topic.configs.clone(), origin(&site.image(), seed, topic));
                     let create = RemoteCommand::CreateTopic { name, id, assignments, configs, origin };
                     commands.push(site.image().forking(create.into(), site.date_ms()));
                 }
@@ -217,12 +218,13 @@ pub(super) fn placing(topic: &SavedTopic) -> Placing {
     Placing { topic: topic.name.clone(), is_new: true, partitions, replication_factor }
 }
 
-fn origin(seed: u64, topic: &SavedTopic) -> Origin {
+fn origin(image: &ClusterImage, seed: u64, topic: &SavedTopic) -> Origin {
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.epochs).map(|(epoch, _)| *epoch);
     Origin {
         seed,
         ends: topic.partitions.iter().map(|partition| partition.end).collect(),
         epoch: epochs.max().unwrap_or(0),
+        topic_id: topic.id.filter(|_| image.level >= ClusterLevel::SAFEGUARDS),
     }
 }
 

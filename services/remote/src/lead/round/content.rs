@@ -97,7 +97,7 @@ fn split_by_setting(draft: &Draft, topic: &Topic, saved: &SavedTopic) -> Option<
         return Some(Split::NoLinkCuts);
     }
     let link = topic.active_mirror().and_then(|mirror| draft.image.links.get(mirror.link.as_str()));
-    if link.is_some_and(|link| draft.image.sibling_of(link, |stage| stage.is_copying()).is_some()) {
+    if link.is_some_and(|link| draft.image.sibling_of(link).is_some()) {
         return Some(Split::SeveralLinks);
     }
 

@@ -3,3 +3,4 @@
 pub(super) mod console;
 pub(super) mod proxy;
 pub(super) mod registry;
+pub(super) mod tables;

@@ -16,8 +16,8 @@ pub(crate) const KEYS: &[ConfigKey] = keys! {
     "thalweg.registry.topic.replication.factor": Short = Is("3"), AtLeast(1), Medium, ReadOnly, Used;
         "Replication factor of `_schemas`. If unset, it is 1 until the cluster has three nodes."
     "thalweg.decoder.memory.bytes": Long = Unset, AtLeast(134_217_728), Low, ReadOnly, Used;
-        "Memory limit for all decoders, the child processes that parse schemas and decode records. Each gets a \
-         quarter of it, or with the HTTP proxy a fifth, and at most 512 MiB. If unset, it is a quarter of \
+        "Memory limit for all decoders, the child processes that parse schemas and decode records. They share it \
+         equally: four, and one more each for the HTTP proxy and for tables. Each gets at most 512 MiB. If unset, it is a quarter of \
          the available memory."
     "thalweg.decoder.time.ms": Long = Is("10000"), AtLeast(100), Low, ReadOnly, Used;
         "CPU time after which a decoder's job fails. A job is one schema, 1 MiB of a batch, or one fetch of a search."

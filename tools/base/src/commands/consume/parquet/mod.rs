@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 use serde_bytes::Bytes;
-use thalweg_columns::{Envelope, Layout, Route, error_type, error_value};
+use thalweg_columns::{Envelope, Layout, Route, error_layout, error_type, error_value};
 use thalweg_protocol::records::Record;
 use thalweg_schema::Schema;
 use thalweg_schema::limits::Room;
@@ -135,9 +135,7 @@ impl Export {
         let bytes_route = has_bytes.then(|| rows.writer.route(&bytes_type));
         let routes: Vec<Route> = readers.iter().map(|(_, reader)| rows.writer.route(reader.data_type())).collect();
 
-        let mut layout = Layout::default();
-        layout.adopt(&error_type()).map_err(io::Error::other)?;
-        let mut errors = Output::create(&errors_beside(&path), layout)?;
+        let mut errors = Output::create(&errors_beside(&path), error_layout())?;
         let error_route = errors.writer.route(&error_type());
 
         spool.replay(|record| {

@@ -1,0 +1,75 @@
+//! Leaves the fields out of a row that its table does not list.
+
+use std::collections::BTreeSet;
+
+use thalweg_schema::typed::{DataType, Member, Scalar, Value};
+
+/// The parts of a type's values that stay.
+pub(super) enum Projection<'a> {
+    Whole,
+    /// A string stays unless it may be JSON, whose fields nobody has listed.
+    PlainText,
+    /// For each member of a struct.
+    Members(Vec<Option<Self>>),
+    Items(Box<Self>),
+    /// The entries of a map whose keys are among these names.
+    Entries(&'a BTreeSet<String>, Box<Self>),
+}
+
+pub(super) fn is_listed(fields: &BTreeSet<String>, name: &[u8]) -> bool {
+    str::from_utf8(name).is_ok_and(|name| fields.contains(name))
+}
+
+impl<'a> Projection<'a> {
+    /// With the type of its results. `None` if nothing stays, as of a value without fields.
+    pub(super) fn of_row(data_type: &DataType, fields: &'a BTreeSet<String>) -> Option<(Self, DataType)> {
+        Self::of(data_type, fields).filter(|_| matches!(data_type, DataType::Struct(_)))
+    }
+
+    fn of(data_type: &DataType, fields: &'a BTreeSet<String>) -> Option<(Self, DataType)> {
+        match data_type {
+            DataType::Scalar(Scalar::String) => Some((Self::PlainText, data_type.clone())),
+            DataType::Scalar(_) => Some((Self::Whole, data_type.clone())),
+            DataType::List(item) => {
+                let (items, item) = Self::of(item, fields)?;
+                Some((Self::Items(items.into()), DataType::List(item.into())))
+            }
+            DataType::Map(key, value) => {
+                let (values, value) = Self::of(value, fields)?;
+                Some((Self::Entries(fields, values.into()), DataType::Map(*key, value.into())))
+            }
+            DataType::Struct(members) => {
+                let mut kept = Vec::new();
+                let each = members.iter().map(|member| {
+                    let (projection, data_type) =
+                        Self::of(&member.data_type, fields).filter(|_| fields.contains(&member.name))?;
+                    kept.push(Member::new(&member.name, data_type));
+                    Some(projection)
+                });
+                let projection = Self::Members(each.collect());
+                (!kept.is_empty()).then_some((projection, DataType::Struct(kept)))
+            }
+        }
+    }
+
+    pub(super) fn apply<'v>(&self, value: Value<'v>) -> Value<'v> {
+        match (self, value) {
+            (Self::Whole, value) => value,
+            (Self::PlainText, Value::Bytes(text)) if !matches!(text.trim_ascii_start(), [b'{' | b'[', ..]) => {
+                Value::Bytes(text)
+            }
+            (Self::Members(each), Value::Struct(members)) => {
+                let kept = each.iter().zip(members).filter_map(|(part, member)| Some(part.as_ref()?.apply(member)));
+                Value::Struct(kept.collect())
+            }
+            (Self::Items(part), Value::List(items)) => {
+                Value::List(items.into_iter().map(|item| part.apply(item)).collect())
+            }
+            (Self::Entries(fields, part), Value::Map(mut entries)) => {
+                entries.retain(|(key, _)| !matches!(key, Value::Bytes(name) if !is_listed(fields, name)));
+                Value::Map(entries.into_iter().map(|(key, value)| (key, part.apply(value))).collect())
+            }
+            _ => Value::Null,
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Finds the offsets from which a table must read its topic again, because it no longer matches it.
+
+use thalweg_messages::table::TableMode;
+use thalweg_model::metadata::{ForkNumber, Table, TableTarget, Topic};
+
+use crate::{Fetch, Result, Site};
+
+/// An offset for a partition that stays as it is.
+pub(super) const KEPT: i64 = i64::MAX;
+
+pub(super) struct Rewind {
+    /// For each partition of the topic.
+    pub(super) offsets: Vec<i64>,
+    /// Continues "after".
+    pub(super) cause: String,
+}
+
+/// `None` if the table has only records of the topic's present history.
+pub(super) async fn find(
+    site: &impl Site,
+    table: &Table,
+    target: &TableTarget,
+    topic: &Topic,
+) -> Result<Option<Rewind>> {
+    let progress = &table.progress;
+    let followed = ForkNumber(progress.metadata_version);
+    let mut offsets = vec![KEPT; target.bounds.len()];
+    let mut cause = None;
+    for (index, ((info, bounds), end)) in topic.partitions.iter().zip(&target.bounds).zip(&progress.ends).enumerate() {
+        let Some(fork) = info.forks.offset_after(followed).filter(|fork| fork.0 < end.offset) else { continue };
+        cause = info.forks.last().map(|last| format!("a {}", last.cause.name()));
+
+        // A transaction that had ended after the fork is now open or aborted.
+        let mut offset = fork.0.min(end.stable).min(bounds.end.stable);
+        if offset > bounds.start {
+            let partition = index as i32;
+            let fetch = Fetch { topic_id: topic.id, partition, offset: offset - 1, is_committed: true, bytes_max: 1 };
+            offset = site.fetch(fetch).await?.first_aborted.map_or(offset, |first| offset.min(first.max(bounds.start)));
+        }
+        *offsets.get_mut(index).expect("each partition has an offset") = offset;
+    }
+
+    let is_other_topic = progress.topic_id != topic.id || progress.ends.len() > target.bounds.len();
+    if is_other_topic {
+        cause = Some("a restore".to_owned());
+    }
+
+    // A lost record may have replaced any earlier row, also one from another partition.
+    if is_other_topic || table.mode == TableMode::Upsert {
+        for (index, (offset, bounds)) in offsets.iter_mut().zip(&target.bounds).enumerate() {
+            let stable = progress.ends.get(index).map_or(KEPT, |end| end.stable);
+            *offset = (*offset).min(bounds.start).min(stable);
+        }
+    }
+    Ok(cause.map(|cause| Rewind { offsets, cause }))
+}
