@@ -299,6 +299,12 @@ fn a_mirror_is_not_decoded_with_the_schemas_of_another_registry() {
     west.run("topic alter orders --set thalweg.table.mode=append --set thalweg.table.values=schema");
     west.says("table list", "does not copy the schemas");
 
+    west.run("link promote east");
+    west.run("link delete east");
+    west.run("topic create later -c thalweg.table.mode=append");
+    await_rows(&west, "later", 0);
+    assert_eq!(await_table(&west, "orders", |_| true).state, TableState::Blocked);
+
     west.run("topic alter orders --set thalweg.table.values=bytes");
     await_rows(&west, "orders", 3);
 }

@@ -60,6 +60,9 @@ pub fn writers_with(accounts: &[TopicAccount], producer_id: i64) -> Vec<&str> {
     known.map(|entry| entry.user.as_str()).collect()
 }
 
+/// A batch in the remote store is not there at once.
+const REMOTE_WAIT_MS: i32 = 3_000;
+
 /// The header of the batch that has this offset. It needs the right to read the topic.
 pub async fn batch_at(brokers: &mut impl Brokers, topic: &Topic, partition: i32, offset: i64) -> Result<BatchHeader> {
     check_partitions(topic, [&partition])?;
@@ -71,6 +74,7 @@ pub async fn batch_at(brokers: &mut impl Brokers, topic: &Topic, partition: i32,
         FetchPartition::default().with_partition(partition).with_fetch_offset(offset).with_partition_max_bytes(1);
     let wanted = FetchTopic::default().with_topic(topic_name(&topic.name)).with_partitions(vec![wanted]);
     let request = FetchRequest::default().with_max_bytes(1).with_topics(vec![wanted]);
+    let request = request.with_min_bytes(1).with_max_wait_ms(REMOTE_WAIT_MS);
     let response = brokers.call_within(To::Node(leader), &request, FETCH_VERSIONS).await?;
     let context = format!("cannot read topic `{}`", topic.name);
     check(&context, response.error_code)?;

@@ -128,7 +128,7 @@ impl Plan {
                 }
                 Self::Object { properties, is_open: is_open && also_open }
             }
-            (only, Self::Json) | (_, only) => only,
+            (only, Self::Json) | (only @ Self::Scalar(Scalar::Long), Self::Scalar(Scalar::Double)) | (_, only) => only,
         }
     }
 

@@ -2,6 +2,7 @@
 
 use hyper::StatusCode;
 use thalweg_decoder::Failure;
+use thalweg_model::metadata::Rejection;
 use thalweg_protocol::ErrorCode;
 use thalweg_service::schemas::Refusal;
 use thalweg_text::files::Flaw;
@@ -116,6 +117,12 @@ impl From<thalweg_admin::Error> for Problem {
             NoLeader { .. } | Lookup { .. } | NoQuorum | GroupOmitted { .. } => Self::refused(None, message),
             _ => Self::invalid(message),
         }
+    }
+}
+
+impl From<Rejection> for Problem {
+    fn from(rejection: Rejection) -> Self {
+        Self::refused(Some(ErrorCode::PolicyViolation), rejection.to_string())
     }
 }
 

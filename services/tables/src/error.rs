@@ -30,9 +30,10 @@ pub enum Error {
     )]
     Compacted(String),
     #[error(
-        "link `{0}` does not copy the schemas of its records: let it follow `schemas`, or set thalweg.table.values=bytes"
+        "its link does not copy the schemas of its records: let the link follow `schemas`, set \
+         thalweg.table.values=bytes, or drop the table once the link is deleted and the registry has the same ids"
     )]
-    ForeignSchemas(String),
+    ForeignSchemas,
     /// It needs no report.
     #[error("another node has written the table, or it was dropped")]
     Overtaken,

@@ -1,6 +1,6 @@
 //! Switches that are refused, repeated or undone, and the state that the serving site keeps.
 
-use super::site::transact;
+use super::site::{send, transact};
 use super::{PATIENCE, Site, becomes, numbers, one, one_with, options};
 use rdkafka::producer::Producer as _;
 use thalweg_testkit::requests::registry::{record, register};
@@ -327,7 +327,8 @@ fn a_failover_names_the_transactions_that_an_earlier_promotion_has_in_part() {
         west.await_cut();
 
         // The link needs minutes for these, so no later cut arrives.
-        east.write("slow", &vec!["x".repeat(100_000); 300]);
+        let plain = east.producer(&[]);
+        (0..300).for_each(|_| _ = send(&plain, "slow", 0, &"x".repeat(100_000)).unwrap());
         let producer = east.transactional("both");
         let outputs: &[&str] = if is_input { &["slow"] } else { &["quick", "slow"] };
         transact(&producer, outputs, "tied", None).unwrap();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft_types::{GroupId, Incarnation};
 
-use super::{Broker, ClusterImage, ClusterLevel, Outcome, PartitionInfo};
+use super::{Broker, ClusterImage, ClusterLevel, ForkNumber, Outcome, PartitionInfo};
 
 /// The default is the generation of a cluster without any forced recovery.
 ///
@@ -137,6 +137,11 @@ impl Branch {
 }
 
 impl ClusterImage {
+    /// The version at which the metadata was last recovered. It may have lost any topic then, also an internal one.
+    pub fn last_recovery(&self) -> ForkNumber {
+        self.branches.last().map_or(ForkNumber::NONE, |branch| ForkNumber(branch.version))
+    }
+
     /// The highest group id that was given out or skipped.
     pub fn last_group(&self) -> GroupId {
         GroupId(self.next_group)

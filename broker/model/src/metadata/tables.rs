@@ -39,6 +39,9 @@ pub struct Table {
     pub obstacle: Option<String>,
     /// The reason why its writer has failed since the last commit.
     pub failure: Option<String>,
+    /// A link has copied its topic's records without their schemas. The same ids mean others in this cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_foreign_schemas: bool,
     /// By node. The table gets no target while there is one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub objections: BTreeMap<i32, Objection>,
@@ -134,6 +137,11 @@ pub enum TableChange {
         name: String,
         id: Uuid,
         obstacle: String,
+    },
+    SetForeign {
+        name: String,
+        id: Uuid,
+        has_foreign_schemas: bool,
     },
     /// Sets or withdraws a node's objection.
     Object {
@@ -303,6 +311,11 @@ impl ClusterImage {
                     table.obstacle = Some(obstacle);
                 }
             }
+            TableChange::SetForeign { name, id, has_foreign_schemas } => {
+                if let Some(table) = self.tables.get_mut(&name, id) {
+                    table.has_foreign_schemas = has_foreign_schemas;
+                }
+            }
             TableChange::Object { name, id, node, objection } => {
                 if let Some(table) = self.tables.get_mut(&name, id) {
                     table.objections.remove(&node);
@@ -395,6 +408,7 @@ mod tests {
             target: None,
             obstacle: None,
             failure: None,
+            has_foreign_schemas: false,
             objections: BTreeMap::new(),
         };
         image.apply(TableChange::Create { table: Box::new(table) }.into()).unwrap();

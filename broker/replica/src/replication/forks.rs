@@ -71,9 +71,9 @@ pub(super) fn note(host: &impl ReplicaHost, group: GroupId) {
     }
 }
 
-/// Schedules a check of every leader if a transaction coordinator has forked.
+/// Schedules a check of every leader if a transaction coordinator has forked, or may be lost with the metadata.
 pub(super) async fn note_coordinators(host: &impl ReplicaHost, image: &ClusterImage) {
-    let last = coordinators(image).iter().map(|info| info.forks.last_number()).max().unwrap_or_default();
+    let last = coordinators(image).iter().map(|info| info.forks.last_number()).fold(image.last_recovery(), Ord::max);
     if host.replicas().fork_checks.coordinators_fork.replace(last) < last {
         walk(host.replicas().groups(), &mut |group| note(host, group)).await;
     }

@@ -63,11 +63,19 @@ pub(crate) async fn answer(core: &Core, question: UsageQuestion) -> Option<NodeU
 
 /// Runs on the first core.
 pub(crate) async fn run_measurements(core: Core) {
+    // A silent node's writers keep the shares that they had.
+    let mut last_whole = Writers::default();
     loop {
         sleep(MEASURE_INTERVAL).await;
         if core.image().level >= ClusterLevel::SAFEGUARDS && measure(&core).await.is_some() {
             let answers = ask_all(&core, &UsageQuestion::Writers).await;
-            core.shared.usage.charge(Writers::sum(answers.of_nodes.iter()), MEASURE_INTERVAL);
+            let mut writers = Writers::sum(answers.of_nodes.iter());
+            if answers.silent_nodes.is_empty() {
+                last_whole.0.clone_from(&writers.0);
+            } else {
+                writers.0.extend(last_whole.0.clone());
+            }
+            core.shared.usage.charge(writers, MEASURE_INTERVAL);
         }
     }
 }

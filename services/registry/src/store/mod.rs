@@ -133,7 +133,8 @@ impl Store {
 
         // The other history may have registered its first schema after the cut.
         let image = self.broker.host().image();
-        let lacks_first = snapshot.end == 0 && (image.last_fork() != ForkNumber::NONE || image.has_had_links());
+        let has_other_history = image.last_fork().max(image.last_recovery()) != ForkNumber::NONE;
+        let lacks_first = snapshot.end == 0 && (has_other_history || image.has_had_links());
 
         let date = TimestampMs(self.broker.host().date_ms());
         (has_forked || lacks_first).then(|| IdGap::new(date, Uuid::new_v4().as_fields().0))

@@ -13,7 +13,7 @@ use thalweg_schema::limits::Room;
 use thalweg_schema::typed::Value;
 use thalweg_schema::wire::{Framed, SchemaKey, VALUE_HEADER};
 
-use super::projection::is_listed;
+use super::projection::{is_listed, may_have_fields};
 use super::shapes::{Found, Shapes};
 use super::{KeyHash, NewFile, Outcome};
 
@@ -235,7 +235,9 @@ impl<'a> Output<'a> {
 
     fn push(&mut self, input: &Input<'_>, value: Option<(&Route, Value<'_>)>) -> thalweg_columns::Result<()> {
         let is_kept = |name: &[u8]| self.fields.is_none_or(|fields| is_listed(fields, name));
-        let headers: Vec<_> = input.record.headers().filter(|(name, _)| is_kept(name)).collect();
+        let is_plain = |value: &&[u8]| self.fields.is_none() || !may_have_fields(value);
+        let headers = input.record.headers().filter(|(name, _)| is_kept(name));
+        let headers: Vec<_> = headers.map(|(name, value)| (name, value.filter(is_plain))).collect();
         let envelope = Envelope {
             partition: input.piece.partition,
             offset: input.record.offset.0,

@@ -7,7 +7,7 @@ use thalweg_schema::typed::{DataType, Member, Scalar, Value};
 /// The parts of a type's values that stay.
 pub(super) enum Projection<'a> {
     Whole,
-    /// A string stays unless it may be JSON, whose fields nobody has listed.
+    /// A string or bytes stay unless they may be JSON, whose fields nobody has listed.
     PlainText,
     /// For each member of a struct.
     Members(Vec<Option<Self>>),
@@ -20,6 +20,12 @@ pub(super) fn is_listed(fields: &BTreeSet<String>, name: &[u8]) -> bool {
     str::from_utf8(name).is_ok_and(|name| fields.contains(name))
 }
 
+/// Whether it is text that begins like a JSON object or array, perhaps within a string.
+pub(super) fn may_have_fields(bytes: &[u8]) -> bool {
+    str::from_utf8(bytes)
+        .is_ok_and(|text| text.trim_start().trim_start_matches('"').trim_start().starts_with(['{', '[']))
+}
+
 impl<'a> Projection<'a> {
     /// With the type of its results. `None` if nothing stays, as of a value without fields.
     pub(super) fn of_row(data_type: &DataType, fields: &'a BTreeSet<String>) -> Option<(Self, DataType)> {
@@ -28,7 +34,7 @@ impl<'a> Projection<'a> {
 
     fn of(data_type: &DataType, fields: &'a BTreeSet<String>) -> Option<(Self, DataType)> {
         match data_type {
-            DataType::Scalar(Scalar::String) => Some((Self::PlainText, data_type.clone())),
+            DataType::Scalar(Scalar::String | Scalar::Binary) => Some((Self::PlainText, data_type.clone())),
             DataType::Scalar(_) => Some((Self::Whole, data_type.clone())),
             DataType::List(item) => {
                 let (items, item) = Self::of(item, fields)?;
@@ -55,9 +61,7 @@ impl<'a> Projection<'a> {
     pub(super) fn apply<'v>(&self, value: Value<'v>) -> Value<'v> {
         match (self, value) {
             (Self::Whole, value) => value,
-            (Self::PlainText, Value::Bytes(text)) if !matches!(text.trim_ascii_start(), [b'{' | b'[', ..]) => {
-                Value::Bytes(text)
-            }
+            (Self::PlainText, Value::Bytes(text)) if !may_have_fields(&text) => Value::Bytes(text),
             (Self::Members(each), Value::Struct(members)) => {
                 let kept = each.iter().zip(members).filter_map(|(part, member)| Some(part.as_ref()?.apply(member)));
                 Value::Struct(kept.collect())

@@ -111,7 +111,12 @@ impl<'a> Shape<'a> {
             Some(change) => change.row(value)?,
             None => Some(value),
         };
-        Ok(row.map(|row| self.projection.apply(row)))
+        match row.map(|row| self.projection.apply(row)) {
+            Some(row) if self.change.is_some() && has_placeholder(&row) => {
+                Err("it lacks a large value that has not changed: give the table REPLICA IDENTITY FULL".to_owned())
+            }
+            row => Ok(row),
+        }
     }
 }
 
@@ -131,14 +136,24 @@ impl ChangeEvent {
             return Ok(None);
         }
         match members.get_mut(self.after).map(|after| std::mem::replace(after, Value::Null)) {
-            Some(Value::Struct(row))
-                if row.iter().any(|it| matches!(it, Value::Bytes(text) if **text == *UNAVAILABLE)) =>
-            {
-                Err("it lacks a large value that has not changed: give the table REPLICA IDENTITY FULL".to_owned())
-            }
             Some(row @ Value::Struct(_)) => Ok(Some(row)),
             _ => Err("it is a change event that neither has a row nor deletes one".to_owned()),
         }
+    }
+}
+
+/// In a list of numbers, Debezium spells it with one number for each byte.
+fn has_placeholder(value: &Value<'_>) -> bool {
+    let is_byte =
+        |(item, byte): (&Value<'_>, &u8)| *item == Value::Int((*byte).into()) || *item == Value::Long((*byte).into());
+    match value {
+        Value::Bytes(text) => {
+            text.starts_with(UNAVAILABLE) || text.strip_prefix(b"{\"").is_some_and(|it| it.starts_with(UNAVAILABLE))
+        }
+        Value::List(items) if items.len() == UNAVAILABLE.len() && items.iter().zip(UNAVAILABLE).all(is_byte) => true,
+        Value::Struct(parts) | Value::List(parts) => parts.iter().any(has_placeholder),
+        Value::Map(entries) => entries.iter().any(|(key, value)| has_placeholder(key) || has_placeholder(value)),
+        _ => false,
     }
 }
 

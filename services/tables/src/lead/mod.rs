@@ -78,6 +78,13 @@ async fn aim(site: &impl Site, marks: &mut Marks) -> Result<()> {
         courses.push((table, course));
     }
 
+    let origins = image.tables.named.values().filter_map(|table| {
+        let has_foreign_schemas = rules::has_foreign_schemas(table, &image);
+        let change = TableChange::SetForeign { name: table.name.clone(), id: table.id, has_foreign_schemas };
+        (has_foreign_schemas != table.has_foreign_schemas).then_some(change)
+    });
+    submit(site, origins.collect()).await?;
+
     let taken_ms = rules::time_of_cut(&image, site.date_ms());
     let following = courses.iter().filter(|(_, course)| *course == Course::Follow);
     let topics: Vec<String> = following.map(|(table, _)| table.name.clone()).collect();

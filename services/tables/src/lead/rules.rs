@@ -43,6 +43,7 @@ pub(super) fn new_table(topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Opti
         target: None,
         obstacle: None,
         failure: None,
+        has_foreign_schemas: false,
         objections: BTreeMap::new(),
     })
 }
@@ -52,6 +53,13 @@ pub(super) fn is_outdated_draft(table: &Table, image: &ClusterImage) -> bool {
     let wanted = image.topic(&table.name).and_then(|topic| Some((topic.id, topic.table_mode()?, topic.table_fields())));
     table.progress.files.is_none()
         && wanted.is_some_and(|wanted| wanted != (table.progress.topic_id, table.mode, table.fields.clone()))
+}
+
+/// Whether its topic's link leaves the schemas behind. Without a link, the table keeps what it knows.
+pub(super) fn has_foreign_schemas(table: &Table, image: &ClusterImage) -> bool {
+    let mirror = image.topic(&table.name).and_then(|topic| topic.mirror.as_ref());
+    let link = mirror.and_then(|mirror| image.links.get(mirror.link.as_str()));
+    link.map_or(table.has_foreign_schemas, |link| !link.spec.follows.schemas)
 }
 
 /// Whether the table may get a target.

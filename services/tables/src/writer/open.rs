@@ -53,6 +53,10 @@ struct Flags {
     /// The topic's `thalweg.table.erase.ms` and `thalweg.table.snapshot.retention.ms`, which outlast it.
     upkeep_ms: Option<[i64; 2]>,
     is_detached: bool,
+    /// The recoveries of the cluster's metadata that the table has seen.
+    recoveries: u32,
+    /// No file is deleted before this date.
+    spared_until_ms: i64,
 }
 
 pub(super) struct OpenTable {
@@ -109,6 +113,7 @@ impl OpenTable {
         let flags = self.flags;
         let [erase_ms, retention_ms] = self.note_topic(attempt, topic, &config);
         let overdue_ms = attempt.began_ms.saturating_sub(erase_ms);
+        self.note_recovery(attempt, image.generation.number).await?;
         let sequences = [&self.rows, &self.errors].map(|content| content.history.next_sequence());
 
         let mut is_finished = true;
@@ -151,6 +156,23 @@ impl OpenTable {
         }
         self.sweep(attempt, retention_ms).await;
         Ok(is_finished)
+    }
+
+    /// The metadata may have lost later versions of the table, whose files may be the last copies of their records.
+    async fn note_recovery(&mut self, attempt: &Attempt<impl Site>, recoveries: u32) -> Result<()> {
+        if std::mem::replace(&mut self.flags.recoveries, recoveries) == recoveries {
+            return Ok(());
+        }
+        let is_later = |path: &String| {
+            let is_metadata = |(version, ending)| version >= attempt.version && ending == METADATA_ENDING;
+            path.starts_with(self.rows.name) && parse_path(path).is_some_and(is_metadata)
+        };
+        if let Some(latest) = attempt.folder.list().await?.into_iter().filter(is_later).max() {
+            self.flags.spared_until_ms = attempt.began_ms + FORK_RETENTION_MS;
+            let url = attempt.folder.url_of(&latest);
+            self.note(attempt, format!("After a recovery of the metadata, the table went back to an earlier version. The later one stays for seven days, at {url}"));
+        }
+        Ok(())
     }
 
     /// Returns the times for erasure and for snapshots.
@@ -202,7 +224,7 @@ impl OpenTable {
         }
 
         if has_news {
-            let has_schemas = self.has_schemas(site, table, topic, config).await?;
+            let has_schemas = self.has_schemas(site, table, config).await?;
             if table.mode == TableMode::Upsert && self.index.is_none() {
                 self.index = Some(self.read_index(attempt).await?);
             }
@@ -221,13 +243,7 @@ impl OpenTable {
     }
 
     /// Whether values are decoded. A list of fields has no use for their bytes.
-    async fn has_schemas(
-        &mut self,
-        site: &impl Site,
-        table: &Table,
-        topic: &Topic,
-        config: &TopicConfig,
-    ) -> Result<bool> {
+    async fn has_schemas(&mut self, site: &impl Site, table: &Table, config: &TopicConfig) -> Result<bool> {
         let is_automatic = config.table_values == "auto" && table.fields.is_none();
         if is_automatic && !self.flags.has_subject {
             self.flags.has_subject = site.has_subject(&table.name).await?;
@@ -237,15 +253,7 @@ impl OpenTable {
         } else {
             config.table_values == "schema" || table.fields.is_some()
         };
-
-        // The same ids mean other schemas in this cluster's own registry.
-        let image = site.image();
-        match topic.mirror.as_ref().and_then(|mirror| image.links.get(mirror.link.as_str())) {
-            Some(link) if has_schemas && !link.spec.follows.schemas => {
-                Err(Error::ForeignSchemas(link.spec.name.clone()))
-            }
-            _ => Ok(has_schemas),
-        }
+        if has_schemas && table.has_foreign_schemas { Err(Error::ForeignSchemas) } else { Ok(has_schemas) }
     }
 
     /// While the topic waits for the table, the offsets without records were so before the table began.
@@ -421,7 +429,8 @@ impl OpenTable {
     /// become part of a later version, and the files for later versions are left alone.
     async fn sweep(&mut self, attempt: &Attempt<impl Site>, retention_ms: i64) {
         let interval_ms = retention_ms.min(SWEEP_INTERVAL_MAX_MS);
-        if self.swept_ms.is_some_and(|swept_ms| attempt.began_ms.abs_diff(swept_ms) < interval_ms.unsigned_abs()) {
+        let is_recent = |swept_ms| attempt.began_ms.abs_diff(swept_ms) < interval_ms.unsigned_abs();
+        if self.swept_ms.is_some_and(is_recent) || attempt.began_ms < self.flags.spared_until_ms {
             return;
         }
 

@@ -200,12 +200,13 @@ def change_events_become_the_present_state():
     topic = create("changes", "upsert")
     row = of_fields(id="int", city="string") | {"name": "Value"}
     encode = encoder(topic, of_fields(before=["null", row], after=["null", "Value"], source="string", op="string"))
-    for operation, key, city in [("r", 1, "Bonn"), ("c", 2, "Oslo"), ("u", 1, "Rome"), ("d", 2, None)]:
+    events = [("r", 1, "Bonn"), ("c", 2, "Oslo"), ("u", 1, "Rome"), ("d", 2, None)]
+    for operation, key, city in [*events, ("u", 1, "__debezium_unavailable_value")]:
         after = city and {"id": key, "city": city}
         producer.produce(
             topic, encode({"before": None, "after": after, "source": "db", "op": operation}), key=b"%d" % key
         )
-    equal(0, caught_up(topic)["errors"], "errors")
+    equal(1, caught_up(topic)["errors"], "errors")
     equal([{"id": 1, "city": "Rome"}], [{"id": row["id"], "city": row["city"]} for row in rows_of(topic)], "rows")
 
 

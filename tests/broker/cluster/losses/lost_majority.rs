@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use thalweg_messages::admin::{AdminReply, AdminRequest, MetadataReport};
 use thalweg_model::metadata::{ClusterLevel, Generation};
 use thalweg_protocol::NodeId;
-use thalweg_testkit::{Broker, Cluster, Options, Signal, Target, send as signal};
+use thalweg_testkit::{Broker, Cluster, Options, Signal, Target, eventually, send as signal};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::moves::maintenance::ask;
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
 use crate::cluster::quorum::await_quorum;
+use crate::links::site::{Site, transact};
 
 const ALONE: &str = "alone";
 const SHARED: &str = "shared";
@@ -384,4 +385,22 @@ fn lost_nodes_that_come_back_with_their_data_give_way_and_keep_their_replicas() 
     cluster.await_ready();
     await_all_vote(&cluster);
     assert_eq!(read(&bootstrap, SHARED, 0), ["a", "b", "c", "e"]);
+}
+
+#[test]
+fn a_transaction_ends_although_the_kept_metadata_lacks_its_coordinators() {
+    let mut cluster = Cluster::start::<3>(Options::default().cores(1).property("thalweg.balance.enable", false));
+    let site = Site::at(&cluster.bootstrap());
+    create_topic(&site.bootstrap, SHARED, 1, 3);
+    cluster.node(1).stop();
+
+    let writer = site.transactional("forgotten");
+    transact(&writer, &[SHARED], "undecided", None).unwrap();
+    site.write(SHARED, &["later".to_owned()]);
+    [2, 3].into_iter().for_each(|node| cluster.node(node).kill9());
+
+    cluster.node(1).spawn();
+    eventually(|| site.try_run("cluster recover --metadata --keep 1 --execute"));
+    [2, 3].into_iter().for_each(|node| cluster.node(node).restart());
+    eventually(|| Some(site.read(SHARED, 0)).filter(|values| values == &["later"]).ok_or_else(String::new));
 }

@@ -7,7 +7,7 @@ use crate::config::schema::DefaultValue::{Is, Unset};
 use crate::config::schema::Use::Used;
 use crate::config::schema::{ConfigKey, keys};
 
-const ALL: &str = "login,access,topic,config,acl,user,token,quota,group,partition,quarantine,transaction,cluster,node,schema,link,backup,connector,space";
+const ALL: &str = "login,access,topic,config,acl,user,token,quota,group,partition,quarantine,transaction,cluster,node,schema,link,backup,connector,space,table";
 
 pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.audit.categories": List = Is(ALL), OneOf(CATEGORIES), Medium, ClusterWide, Used;

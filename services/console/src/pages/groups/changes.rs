@@ -144,6 +144,7 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
     };
     let plan = async {
         visit.require(Operation::Delete, On::Group(name))?;
+        visit.image().spaces.check_deletion("group", name)?;
         only(reset::check_idle(&mut visit.client(), &[&group]).await)?;
         // A group has no id. One that has committed meanwhile is still in use.
         for (partition, commit) in groups::committed::of(&mut visit.client(), name, group.is_share()).await? {

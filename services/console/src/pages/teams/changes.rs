@@ -145,6 +145,7 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
     let plan = async {
         visit.require(Operation::Alter, On::Cluster)?;
         let space = spaces::describe(&mut visit.client(), name).await?.status.space;
+        visit.image().spaces.check_deletion("the prefix", &space.prefix)?;
         visit.review.depends_on(&spaces::parts(&space));
         let apply = async move {
             spaces::delete(&mut visit.client(), name).await?;

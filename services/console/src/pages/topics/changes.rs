@@ -223,6 +223,7 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
             named if !named.is_empty() => Some(format!("At least these groups lose their offsets in it: {named}.")),
             _ => Some("The groups that read it are not known at the moment.".to_owned()),
         };
+        visit.image().check_unprotected(&topic)?;
         Ok(Plan::new(Command::new("topic delete").operand(name), apply)
             .effect(format!(
                 "Topic `{name}` and all records in its {} are deleted for good.",
