@@ -13,7 +13,6 @@ def blocked_table(site: Site) -> None:
     lagging = site.alert("TableLagging", table="clicks")
     create_topic("clicks", [[1, 2, 3]], {"thalweg.table.mode": "upsert"})
     thalweg("produce clicks without-a-key")
-    site.panel_names("topics", "Table rows", table="clicks")
 
     eventually(lambda: has_state("following"))
     thalweg("topic alter clicks --set thalweg.table.mode=append")

@@ -30,10 +30,16 @@ pub enum Error {
     )]
     Compacted(String),
     #[error(
-        "its link does not copy the schemas of its records: let the link follow `schemas`, set \
-         thalweg.table.values=bytes, or drop the table once the link is deleted and the registry has the same ids"
+        "its link does not copy the schemas of its records: let the link follow `schemas`, or set \
+         thalweg.table.values=bytes; if the link is deleted and the registry has the same ids, set it to `schema` and \
+         drop the table"
     )]
     ForeignSchemas,
+    #[error(
+        "the metadata has gone back to a version of the table that no longer exists; copy what you need from {0} \
+         before you drop the table, because that deletes it"
+    )]
+    Outdated(String),
     /// It needs no report.
     #[error("another node has written the table, or it was dropped")]
     Overtaken,

@@ -17,6 +17,9 @@ use super::projection::Projection;
 const SHAPES_MAX: usize = 4096;
 /// Debezium puts it in place of a large value that an update of PostgreSQL has not changed.
 const UNAVAILABLE: &[u8] = b"__debezium_unavailable_value";
+/// The same in base64, and as a UUID.
+const UNAVAILABLE_ENCODED: [&[u8]; 2] =
+    [b"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==", b"b68a35a7-17ad-35b3-af2a-ae46edb4545a"];
 
 /// A position in [`Shapes::all`], or the reason why a record has none.
 pub(super) type Found = Result<usize, String>;
@@ -147,6 +150,7 @@ fn has_placeholder(value: &Value<'_>) -> bool {
     let is_byte =
         |(item, byte): (&Value<'_>, &u8)| *item == Value::Int((*byte).into()) || *item == Value::Long((*byte).into());
     match value {
+        Value::Bytes(text) if UNAVAILABLE_ENCODED.contains(&&**text) => true,
         Value::Bytes(text) => {
             text.starts_with(UNAVAILABLE) || text.strip_prefix(b"{\"").is_some_and(|it| it.starts_with(UNAVAILABLE))
         }

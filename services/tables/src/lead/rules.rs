@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use thalweg_messages::table::{FIELDS, KEY_FIELD, TableMode};
+use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, Table, TableLocation, TableProgress, Topic};
 use thalweg_protocol::NodeId;
 use uuid::Uuid;
@@ -29,7 +30,7 @@ pub(super) enum Course {
     Blocked(String),
 }
 
-pub(super) fn new_table(topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Option<Table> {
+pub(super) fn new_table(image: &ClusterImage, topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Option<Table> {
     Some(Table {
         name: topic.name.to_string(),
         id,
@@ -43,9 +44,17 @@ pub(super) fn new_table(topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Opti
         target: None,
         obstacle: None,
         failure: None,
-        has_foreign_schemas: false,
+        has_foreign_schemas: has_come_without_schemas(image, topic),
         objections: BTreeMap::new(),
     })
+}
+
+/// Whether a link has brought the topic's records, and no link the schemas. With `values=schema`, an operator vouches
+/// for the registry's ids.
+fn has_come_without_schemas(image: &ClusterImage, topic: &Topic) -> bool {
+    let was_copied = |topic: &Topic| topic.succession.copy_end.is_some() || topic.mirror.is_some();
+    let is_vouched_for = topic.configs.get("thalweg.table.values").is_some_and(|values| values.trim() == "schema");
+    was_copied(topic) && !is_vouched_for && !image.topic(SCHEMAS_TOPIC).is_some_and(|schemas| was_copied(schemas))
 }
 
 /// Whether the table has never had a row, and its topic now asks for another one.

@@ -12,6 +12,7 @@ use thalweg_messages::table::{TableEvent, TableMode, TableSize};
 use thalweg_model::config::TopicConfig;
 use thalweg_model::metadata::{Table, TableChange, TableFiles, TableProgress, TableTarget, Topic};
 use thalweg_service::cluster::Cluster as _;
+use thalweg_service::files::FileError;
 
 use super::Attempt;
 use super::index::KeyIndex;
@@ -74,7 +75,13 @@ impl OpenTable {
     pub(super) async fn load(attempt: &Attempt<impl Site>, table: &Table) -> Result<Self> {
         let state = match &table.progress.files {
             Some(TableFiles { state: path, .. }) => {
-                let state = serde_json::from_slice(&attempt.folder.get(path).await?);
+                let file = attempt.folder.get(path).await;
+                if matches!(file, Err(Error::Files(FileError::Missing(_))))
+                    && let Some(url) = later_version(attempt).await?
+                {
+                    return Err(Error::Outdated(url));
+                }
+                let state = serde_json::from_slice(&file?);
                 let state: State<History> = state.map_err(Error::unreadable(path))?;
                 if state.format != STATE_FORMAT {
                     return Err(Error::unreadable(path)("a later release has written it"));
@@ -163,13 +170,8 @@ impl OpenTable {
         if std::mem::replace(&mut self.flags.recoveries, recoveries) == recoveries {
             return Ok(());
         }
-        let is_later = |path: &String| {
-            let is_metadata = |(version, ending)| version >= attempt.version && ending == METADATA_ENDING;
-            path.starts_with(self.rows.name) && parse_path(path).is_some_and(is_metadata)
-        };
-        if let Some(latest) = attempt.folder.list().await?.into_iter().filter(is_later).max() {
+        if let Some(url) = later_version(attempt).await? {
             self.flags.spared_until_ms = attempt.began_ms + FORK_RETENTION_MS;
-            let url = attempt.folder.url_of(&latest);
             self.note(attempt, format!("After a recovery of the metadata, the table went back to an earlier version. The later one stays for seven days, at {url}"));
         }
         Ok(())
@@ -458,6 +460,14 @@ impl OpenTable {
         });
         paths
     }
+}
+
+/// The URL of the latest metadata of the rows, if it is later than the committed version.
+async fn later_version(attempt: &Attempt<impl Site>) -> Result<Option<String>> {
+    let is_metadata = |(version, ending): (u64, &str)| version >= attempt.version && ending == METADATA_ENDING;
+    let is_later = |path: &String| path.starts_with("rows/") && parse_path(path).is_some_and(is_metadata);
+    let latest = attempt.folder.list().await?.into_iter().filter(is_later).max();
+    Ok(latest.map(|path| attempt.folder.url_of(&path)))
 }
 
 /// The end of a table that has every committed record before an offset, and none after it.
