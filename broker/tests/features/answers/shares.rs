@@ -129,7 +129,7 @@ fn read(asker: &Asker, topic: Uuid, member: &str, epoch: i32) -> ShareFetchReque
         .with_group_id(Some(group(asker, "share")))
         .with_member_id(Some(string(member)))
         .with_share_session_epoch(epoch)
-        .with_max_wait_ms(500)
+        .with_max_wait_ms(2_000)
         .with_min_bytes(1)
         .with_max_bytes(1 << 20)
         .with_max_records(5)
