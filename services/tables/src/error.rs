@@ -30,7 +30,7 @@ pub enum Error {
     )]
     Compacted(String),
     #[error(
-        "its link does not copy the schemas of its records: let the link follow `schemas`, or set \
+        "its link does not copy the schemas of its records: mirror `_schemas` into an empty registry, or set \
          thalweg.table.values=bytes; if the link is deleted and the registry has the same ids, set it to `schema` and \
          drop the table"
     )]

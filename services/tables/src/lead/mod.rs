@@ -62,7 +62,7 @@ async fn create_tables(site: &impl Site) -> Result<()> {
 
     let wanting = image.topics.values().filter(|topic| topic.table_mode().is_some());
     let lacking = wanting.filter(|topic| !image.tables.named.contains_key(&topic.name));
-    let tables = lacking.filter_map(|topic| rules::new_table(&image, topic, site.unique_id(), url, site.date_ms()));
+    let tables = lacking.filter_map(|topic| rules::new_table(topic, site.unique_id(), url, site.date_ms()));
     submit(site, tables.map(|table| TableChange::Create { table: Box::new(table) }).collect()).await
 }
 

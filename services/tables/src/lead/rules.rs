@@ -30,7 +30,7 @@ pub(super) enum Course {
     Blocked(String),
 }
 
-pub(super) fn new_table(image: &ClusterImage, topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Option<Table> {
+pub(super) fn new_table(topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Option<Table> {
     Some(Table {
         name: topic.name.to_string(),
         id,
@@ -44,17 +44,15 @@ pub(super) fn new_table(image: &ClusterImage, topic: &Topic, id: Uuid, url: &str
         target: None,
         obstacle: None,
         failure: None,
-        has_foreign_schemas: has_come_without_schemas(image, topic),
+        has_foreign_schemas: is_of_unknown_origin(topic),
         objections: BTreeMap::new(),
     })
 }
 
-/// Whether a link has brought the topic's records, and no link the schemas. With `values=schema`, an operator vouches
-/// for the registry's ids.
-fn has_come_without_schemas(image: &ClusterImage, topic: &Topic) -> bool {
-    let was_copied = |topic: &Topic| topic.succession.copy_end.is_some() || topic.mirror.is_some();
+/// Whether a link has brought the topic's records, and no operator here has vouched for the registry's ids.
+fn is_of_unknown_origin(topic: &Topic) -> bool {
     let is_vouched_for = topic.configs.get("thalweg.table.values").is_some_and(|values| values.trim() == "schema");
-    was_copied(topic) && !is_vouched_for && !image.topic(SCHEMAS_TOPIC).is_some_and(|schemas| was_copied(schemas))
+    (topic.succession.copy_end.is_some() || topic.mirror.is_some()) && !is_vouched_for
 }
 
 /// Whether the table has never had a row, and its topic now asks for another one.
@@ -64,11 +62,13 @@ pub(super) fn is_outdated_draft(table: &Table, image: &ClusterImage) -> bool {
         && wanted.is_some_and(|wanted| wanted != (table.progress.topic_id, table.mode, table.fields.clone()))
 }
 
-/// Whether its topic's link leaves the schemas behind. Without a link, the table keeps what it knows.
+/// Whether the registry is no copy of that at its topic's source. Without a link, the table keeps what it knows.
 pub(super) fn has_foreign_schemas(table: &Table, image: &ClusterImage) -> bool {
-    let mirror = image.topic(&table.name).and_then(|topic| topic.mirror.as_ref());
-    let link = mirror.and_then(|mirror| image.links.get(mirror.link.as_str()));
-    link.map_or(table.has_foreign_schemas, |link| !link.spec.follows.schemas)
+    let source_of = |name: &str| {
+        let mirror = image.topic(name)?.mirror.as_ref()?;
+        Some(&image.links.get(mirror.link.as_str())?.source_cluster)
+    };
+    source_of(&table.name).map_or(table.has_foreign_schemas, |source| source_of(SCHEMAS_TOPIC) != Some(source))
 }
 
 /// Whether the table may get a target.

@@ -10,10 +10,10 @@ pub fn is_mirrorable(topic: &str) -> bool {
     !topic.starts_with("__") && !topic.ends_with(SET_ASIDE_SUFFIX)
 }
 
-/// Whether a topic's setting concerns a cluster's own nodes and drives.
+/// Whether a topic's setting concerns a cluster's own nodes, drives or registry.
 pub fn is_local_setting(key: &str) -> bool {
     const PREFIXES: [&str; 5] = ["remote.", "local.", "thalweg.leader.", "thalweg.backup.", "thalweg.retention."];
-    const KEYS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
+    const KEYS: [&str; 3] = ["min.insync.replicas", "unclean.leader.election.enable", "thalweg.table.values"];
 
     key.ends_with(".throttled.replicas") || PREFIXES.iter().any(|prefix| key.starts_with(prefix)) || KEYS.contains(&key)
 }
