@@ -19,7 +19,7 @@ def test_a_user_with_rights_to_one_topic_sees_nothing_else(visit):
     page = visit("ann", "ann-password")
     page.goto("/")
     expect(page.get_by_role("navigation", name="Sections").get_by_role("link")).to_have_text(
-        ["Topics", "Groups", "Schemas"]
+        ["Topics", "Groups", "Schemas", "Teams"]
     )
     expect(page.get_by_role("table").get_by_role("row")).to_have_count(2)
     inspect(page, "one-topic")
