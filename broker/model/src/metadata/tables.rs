@@ -91,7 +91,7 @@ pub struct TableProgress {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TableFiles {
-    /// What a writer needs to continue.
+    /// The state from which a writer continues.
     pub state: String,
     /// Iceberg's metadata of the rows, and of the errors.
     pub rows: String,

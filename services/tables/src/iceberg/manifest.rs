@@ -48,7 +48,7 @@ struct Count {
     rows: u64,
 }
 
-/// What the manifests of one snapshot have in common.
+/// The fields that the manifests of one snapshot share.
 pub(crate) struct ManifestHeader<'a> {
     pub(crate) folder: &'a Folder,
     pub(crate) sequence: u64,

@@ -7,7 +7,7 @@ use thalweg_schema::typed::{DataType, Member, Scalar, Value};
 /// The parts of a type's values that stay.
 pub(super) enum Projection<'a> {
     Whole,
-    /// A string or bytes stay unless they may be JSON, whose fields nobody has listed.
+    /// Text or bytes. They become null if they may be JSON, which could hold unlisted fields.
     PlainText,
     /// For each member of a struct.
     Members(Vec<Option<Self>>),

@@ -21,7 +21,7 @@ const OBJECTION_TIME_MS: u64 = 1000;
 /// A file system allows 255 bytes for a folder's name.
 const FOLDER_NAME_CHARACTERS_MAX: usize = 100;
 
-/// What a table does at the next cut.
+/// A table's action at the next cut.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum Course {
     Follow,

@@ -24,7 +24,7 @@ use crate::TablesSettings;
 const NAME: &str = "tables";
 const READY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What other services do for tables.
+/// The functions that other services provide for tables.
 #[derive(Clone, Copy)]
 pub struct Neighbours {
     pub open_files: Opener,

@@ -36,7 +36,7 @@ const SWEEP_INTERVAL_MAX_MS: i64 = 600_000;
 /// A node whose metadata lags, or was recovered from an earlier state, still finds these versions.
 const VERSIONS_KEPT: usize = 16;
 
-/// What a writer needs besides the manifests.
+/// A writer's stored state, apart from the manifests.
 #[derive(Serialize, Deserialize)]
 struct State<H> {
     format: u32,
