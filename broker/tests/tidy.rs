@@ -235,7 +235,7 @@ fn no_template_of_the_console_turns_escaping_off() {
 #[test]
 fn every_invariant_names_a_test() {
     let sources = all_sources();
-    for test in ["ARCHITECTURE.md", "docs/development/invariants.md"].into_iter().flat_map(tests_of_invariants) {
+    for test in ["ARCHITECTURE.md", "docs/internals/invariants.md"].into_iter().flat_map(tests_of_invariants) {
         let head = format!("fn {test}()");
         assert!(sources.iter().any(|(_, text)| text.contains(&head)), "no test is called {test}");
     }
@@ -321,10 +321,10 @@ fn sans_io_crates_touch_nothing_outside() {
 
 #[test]
 fn every_decision_is_in_the_index() {
-    let index = fs::read_to_string(root().join("docs/adr/README.md")).unwrap();
-    for entry in fs::read_dir(root().join("docs/adr")).unwrap() {
+    let index = fs::read_to_string(root().join("docs/internals/adr/README.md")).unwrap();
+    for entry in fs::read_dir(root().join("docs/internals/adr")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        assert!(name == "README.md" || index.contains(&name), "{name} is not in docs/adr/README.md");
+        assert!(name == "README.md" || index.contains(&name), "{name} is not in docs/internals/adr/README.md");
     }
 }
 
@@ -447,7 +447,7 @@ fn programs_share_the_builds_of_their_dependencies() {
     }
 }
 
-/// It would link the dependency's unoptimised copies of generic functions (docs/adr/0009-release-profile.md).
+/// It would link the dependency's unoptimised copies of generic functions (docs/internals/adr/0009-release-profile.md).
 #[test]
 fn no_crate_at_level_s_has_an_unoptimised_dependency() {
     let manifest = read("Cargo.toml");

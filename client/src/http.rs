@@ -26,7 +26,7 @@ pub(crate) fn agent_with(url: &str, Tls { authorities, identity }: &Tls) -> ureq
         true => convert(&rustls_native_certs::load_native_certs().certs),
         false => convert(authorities),
     };
-    #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake (docs/adr/0022)")]
+    #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake (docs/internals/adr/0022)")]
     let cryptography = rustls::crypto::ring::default_provider();
     let tls = TlsConfig::builder()
         .root_certs(RootCerts::new_with_certs(&trusted))

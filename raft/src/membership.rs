@@ -1,4 +1,4 @@
-//! A group's membership and its changes. `docs/formats/peer-message.md` describes their encoding.
+//! A group's membership and its changes. `docs/internals/formats/peer-message.md` describes their encoding.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::eraftpb;

@@ -1,5 +1,5 @@
-//! Raft messages between nodes, and their encoding: `docs/formats/peer-message.md`. The library's protobuf encoding is
-//! never sent.
+//! Raft messages between nodes, and their encoding: `docs/internals/formats/peer-message.md`. The library's protobuf
+//! encoding is never sent.
 
 use std::ops::Range;
 

@@ -1,5 +1,5 @@
 //! The annexes of a checkpoint: files with parts of it that seldom change, and that later checkpoints share. Sans-IO.
-//! Format: `docs/formats/checkpoint.md`.
+//! Format: `docs/internals/formats/checkpoint.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

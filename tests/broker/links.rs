@@ -1,4 +1,4 @@
-//! Links between real clusters. Numbers such as "situation 3" refer to docs/adr/0041-links.md.
+//! Links between real clusters. Numbers such as "situation 3" refer to docs/internals/adr/0041-links.md.
 
 mod access;
 mod active;

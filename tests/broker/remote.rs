@@ -1,4 +1,4 @@
-//! The remote store, with real clusters. Numbers such as "situation 11" refer to docs/adr/0042-remote-store.md.
+//! The remote store, with real clusters. Numbers such as "situation 11" refer to ADR 0042.
 
 mod backups;
 mod buckets;

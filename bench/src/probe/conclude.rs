@@ -102,13 +102,13 @@ mod tests {
 
     #[test]
     fn the_example_has_the_conclusions_that_follow_from_its_cells() {
-        let file = ProbeFile::parse(include_str!("../../../docs/formats/probe-example.json")).unwrap();
+        let file = ProbeFile::parse(include_str!("../../../docs/internals/formats/probe-example.json")).unwrap();
         assert_eq!(conclude(&file.cells, &file.device, 10.0), file.conclusions);
     }
 
     #[test]
     fn a_busy_host_gives_no_conclusions() {
-        let file = ProbeFile::parse(include_str!("../../../docs/formats/probe-example.json")).unwrap();
+        let file = ProbeFile::parse(include_str!("../../../docs/internals/formats/probe-example.json")).unwrap();
         let found = conclude(&file.cells, &file.device, 10.1);
         assert_eq!((found.wal_writes_in_flight, found.drive.verdict), (None, Verdict::Unknown));
         assert_eq!(found.durable_4k, file.conclusions.durable_4k);

@@ -1,4 +1,4 @@
-//! The result file of `probe`, which the broker also reads. `docs/formats/probe.md` describes the fields.
+//! The result file of `probe`, which the broker also reads. `docs/internals/formats/probe.md` describes the fields.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     /// The broker's tests read the same file.
-    const EXAMPLE: &str = include_str!("../../../docs/formats/probe-example.json");
+    const EXAMPLE: &str = include_str!("../../../docs/internals/formats/probe-example.json");
 
     #[test]
     fn the_documented_example_is_read_and_written_byte_for_byte() {

@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn figures_are_compared_with_the_probe() {
-        let mut file = ProbeFile::parse(include_str!("../../../docs/formats/probe-example.json")).unwrap();
+        let mut file = ProbeFile::parse(include_str!("../../../docs/internals/formats/probe-example.json")).unwrap();
         let limits = Limits::of(&file).unwrap();
         assert_eq!(limits.device, "EXAMPLE SSD 960, nvme0n1, ext4");
         assert_eq!(limits.durable_p50(52.5), "1.50× of the limit (35.0 µs)");

@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn every_cell_and_conclusion_is_printed() {
-        let mut file = ProbeFile::parse(include_str!("../../../docs/formats/probe-example.json")).unwrap();
+        let mut file = ProbeFile::parse(include_str!("../../../docs/internals/formats/probe-example.json")).unwrap();
         let text = render(&file);
         let lines = [
             "device  nvme0n1 (EXAMPLE SSD 960, 259:1), write cache write through, FUA no, scheduler none, 1023 requests",

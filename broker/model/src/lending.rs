@@ -1,4 +1,4 @@
-//! The limits that the cores of a node share (docs/adr/0063-lending.md). Sans-IO.
+//! The limits that the cores of a node share (docs/internals/adr/0063-lending.md). Sans-IO.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

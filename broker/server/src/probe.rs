@@ -1,5 +1,5 @@
 //! Reads the results of `thalweg-bench probe` for the data drives: the write depth and any warnings
-//! (`docs/formats/probe.md`).
+//! (`docs/internals/formats/probe.md`).
 //!
 //! A file that is missing, invalid or from another drive never prevents startup. The broker logs at most one line for
 //! it and uses the defaults.
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     /// What `thalweg-bench probe` writes; its tests read the same file.
-    const EXAMPLE: &str = include_str!("../../../docs/formats/probe-example.json");
+    const EXAMPLE: &str = include_str!("../../../docs/internals/formats/probe-example.json");
 
     /// The example as if it had been measured on the device that `dir` lies on.
     fn measured_below(dir: &Path) -> String {

@@ -1,7 +1,7 @@
 //! Enforces client quotas on produced bytes, fetched bytes, request time, partition mutations and connection rate.
 //!
 //! A client over its quota gets an immediate response with the throttle time, and its connection is not read for that
-//! long. Usage is summed over all cores ([`thalweg_model::quota::accounts`]); `docs/adr/0020-quotas.md` has the
+//! long. Usage is summed over all cores ([`thalweg_model::quota::accounts`]); ADR 0020 has the
 //! reasons.
 //!
 //! The behaviour follows KIP-13, 124, 219, 599 and 612, and Kafka's `ClientQuotaManager`, `ClientRequestQuotaManager`,

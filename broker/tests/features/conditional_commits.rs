@@ -1,4 +1,4 @@
-//! The conditions with which the HTTP proxy commits offsets (docs/adr/0075-proxy-instances.md).
+//! The conditions with which the HTTP proxy commits offsets (docs/internals/adr/0075-proxy-instances.md).
 
 use thalweg_client::{text, topic_name};
 use thalweg_protocol::ErrorCode;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use thalweg_testkit::{Broker, Options};
 
-const EXAMPLE: &str = include_str!("../../../docs/formats/probe-example.json");
+const EXAMPLE: &str = include_str!("../../../docs/internals/formats/probe-example.json");
 
 /// The example, of the device that `dir` lies on, and with another depth and verdict.
 fn probed(dir: &Path, suspected: bool) -> String {

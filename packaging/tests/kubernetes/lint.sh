@@ -65,7 +65,7 @@ equal 'a second rendering' "$(render "${own_secrets[@]}")" "$(render "${own_secr
 
 # keys FILE PATH…: the sorted keys of an object in a JSON file.
 keys() { python3 -c 'import functools, json, sys; print(sorted(functools.reduce(dict.get, sys.argv[1:], json.load(sys.stdin))))' "${@:2}" < "$1"; }
-equal 'the sections of apply' "$(keys docs/formats/apply.schema.json properties)" "$(keys "$chart/values.schema.json" properties apply properties)"
+equal 'the sections of apply' "$(keys docs/cli/apply.schema.json properties)" "$(keys "$chart/values.schema.json" properties apply properties)"
 says 'retention.ms: 1209600000' quick --values "$here/apply.yaml"
 equal 'options of apply' '--timeout' "$(words '--prune|--timeout' --values "$here/apply.yaml")"
 says '- --prune$' quick --values "$here/apply.yaml" --set applyPrune=true

@@ -1,6 +1,6 @@
 //! Record batches of message format v2 (KIP-98): read in place, checked, built, stamped.
 //!
-//! See `docs/formats/record-batch.md`. Formats 0 and 1 are not supported, as in Kafka 4 (KIP-724).
+//! See `docs/internals/formats/record-batch.md`. Formats 0 and 1 are not supported, as in Kafka 4 (KIP-724).
 
 mod borrowed;
 mod builder;

@@ -1,4 +1,4 @@
-//! The proof that a leader has no successor, for reads that must be current (`docs/adr/0073-proof-of-leadership.md`).
+//! The proof that a leader has no successor, for reads that must be current (ADR 0073).
 //!
 //! This is the round of Raft's ReadIndex (thesis, 6.4). Each read draws a ticket. The leader then sends the newest
 //! ticket to the voters, and a voter returns it unless it knows a later term. A quorum of such responses shows that no

@@ -1,4 +1,4 @@
-//! Quiescence: an idle group neither ticks nor sends messages. `docs/adr/0013-quiet-groups.md` gives the reasons.
+//! Quiescence: an idle group neither ticks nor sends messages. ADR 0013 gives the reasons.
 //!
 //! A leader asks its followers to quiesce once its whole log is committed and replicated to all members. The request is
 //! a heartbeat with a round number in its index field, which Raft does not use. A follower with the same committed log

@@ -1,4 +1,4 @@
-//! Receipts, for write caching (`docs/adr/0034-write-caching.md`). A follower tells its leader at once which entries it
+//! Receipts, for write caching (ADR 0034). A follower tells its leader at once which entries it
 //! has in memory. Match indexes, the commit index, terms and votes count only what is durable, as always.
 //!
 //! An entry of the leader's term that **all** voters have received outlives the crash of any minority. Every majority

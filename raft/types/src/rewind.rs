@@ -1,4 +1,4 @@
-//! The entry that cuts committed records off a mirror. Format: `docs/formats/wal.md`.
+//! The entry that cuts committed records off a mirror. Format: `docs/internals/formats/wal.md`.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::{KafkaOffset, ProducerId};

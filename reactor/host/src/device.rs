@@ -12,7 +12,7 @@ use crate::{Mount, chosen, read};
 /// The result of `thalweg-bench probe` in a data directory.
 pub const PROBE_FILE_NAME: &str = "thalweg-probe.json";
 
-/// Part of a probe result (docs/formats/probe.md). A field is `None` if the kernel does not report it.
+/// Part of a probe result (docs/internals/formats/probe.md). A field is `None` if the kernel does not report it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Device {
     /// Of the file system, as `stat` gives it: `major:minor`.

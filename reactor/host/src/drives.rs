@@ -95,7 +95,7 @@ pub(crate) fn write_cache(_: &Host, dir: &Path, device: &Device) -> Finding {
     }
 }
 
-/// Whether the probe of this drive suspects it, and why (docs/formats/probe.md).
+/// Whether the probe of this drive suspects it, and why (docs/internals/formats/probe.md).
 fn verdict(dir: &Path, device: &Device) -> Option<(bool, String)> {
     let text = std::io::read_to_string(File::open(dir.join(PROBE_FILE_NAME)).ok()?.take(PROBE_SIZE_MAX_BYTES)).ok()?;
     let probe: Value = serde_json::from_str(&text).ok()?;

@@ -1,4 +1,4 @@
-//! The back end for hosts that deny io_uring: epoll for sockets, and threads for files (docs/adr/0052-epoll.md).
+//! The back end for hosts that deny io_uring: epoll for sockets, and threads for files (ADR 0052).
 //!
 //! It behaves as a ring does. An operation proceeds whether or not its future is polled, and its result arrives with a
 //! later turn. So a task whose socket is always ready still yields.

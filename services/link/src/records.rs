@@ -1,4 +1,4 @@
-//! The state of a link that changes too often for the metadata. Format: `docs/formats/links.md`.
+//! The state of a link that changes too often for the metadata. Format: `docs/internals/formats/links.md`.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

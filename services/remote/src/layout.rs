@@ -1,6 +1,6 @@
 //! The names of the files in the store.
 //!
-//! A cluster writes only below its own folder, but for its holds. `docs/formats/remote.md` has the layout.
+//! A cluster writes only below its own folder, but for its holds. `docs/internals/formats/remote.md` has the layout.
 
 /// The kinds of files in a cluster's folder.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -1,4 +1,5 @@
-//! The files that list remote segments: cuts, backups, seeds and nodes' catalogs (`docs/formats/remote.md`). Sans-IO.
+//! The files that list remote segments: cuts, backups, seeds and nodes' catalogs (`docs/internals/formats/remote.md`).
+//! Sans-IO.
 
 mod partial;
 

@@ -1,4 +1,4 @@
-//! Topics as Iceberg tables (ADR 0092). `docs/formats/tables.md` describes their files.
+//! Topics as Iceberg tables (ADR 0092). `docs/internals/formats/tables.md` describes their files.
 //!
 //! ```text
 //! lead ─► a cut ─► targets in the metadata ─► writer ─► source ─► jobs, in decoders ─► content ─► files

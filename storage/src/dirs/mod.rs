@@ -1,5 +1,5 @@
 //! The identity of a node's directories. A stored path or a link says where something was, and a copy of the node has
-//! the same ones. See `docs/adr/0047-directories-and-identity.md`.
+//! the same ones. See `docs/internals/adr/0047-directories-and-identity.md`.
 //!
 //! **Invariant:** a node writes and deletes only in directories that its settings name and that it has locked.
 //!

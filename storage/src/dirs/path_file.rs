@@ -1,4 +1,4 @@
-//! A file that holds one path and its checksum. Format: `docs/formats/directories.md`.
+//! A file that holds one path and its checksum. Format: `docs/internals/formats/directories.md`.
 
 use std::ffi::OsStr;
 use std::io;

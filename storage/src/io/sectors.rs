@@ -1,4 +1,4 @@
-//! Blocks of 4 KiB on a drive with larger sectors (docs/adr/0053-large-sectors.md).
+//! Blocks of 4 KiB on a drive with larger sectors (docs/internals/adr/0053-large-sectors.md).
 //!
 //! A read is widened to whole sectors. A write that covers a part of a sector reads the rest, and writes it back
 //! unchanged. Files get the same bytes and lengths as on any other drive.

@@ -26,7 +26,7 @@ pub(super) struct EarlyCommit {
 }
 
 impl PartitionLog {
-    /// Commits the batches up to `index` for readers, before they are durable here (docs/adr/0085). Flushes and
+    /// Commits the batches up to `index` for readers, before they are durable here (ADR 0085). Flushes and
     /// checkpoints still wait for [`Self::commit`]. So does any other kind of entry, and all that follows it.
     pub fn commit_early(&mut self, index: RaftIndex) {
         let entries = self.tail.from(self.last_committed().next());

@@ -16,7 +16,7 @@ const WITH_VOTES_FROM: u16 = 2;
 const WITH_LOST_LOG_TERM: u16 = 3;
 const WITH_INCARNATION: u16 = 4;
 
-/// The identity and location of one partition replica. Format: `docs/formats/checkpoint.md`.
+/// The identity and location of one partition replica. Format: `docs/internals/formats/checkpoint.md`.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct LogDescriptor {
     pub topic_id: [u8; 16],

@@ -1,4 +1,4 @@
-//! Removes the end of a log's committed records, for a link's failover and failback (docs/adr/0041).
+//! Removes the end of a log's committed records, for a link's failover and failback (docs/internals/adr/0041).
 //!
 //! A committed [`Rewind`] entry orders it. The replica is closed meanwhile, and opens again after a checkpoint has the
 //! shorter log. The removed bytes stay in the files until then, so after a crash the rewind starts over.

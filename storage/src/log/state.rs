@@ -1,4 +1,4 @@
-//! The state of one log in a checkpoint. Format: `docs/formats/checkpoint.md`.
+//! The state of one log in a checkpoint. Format: `docs/internals/formats/checkpoint.md`.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! The format of objects in the remote store (`docs/formats/remote.md`). Sans-IO.
+//! The format of objects in the remote store (`docs/internals/formats/remote.md`). Sans-IO.
 //!
 //! An object has one part for each remote segment: blocks of Kafka's batches, and then their index.
 

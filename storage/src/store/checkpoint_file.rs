@@ -1,4 +1,5 @@
-//! The checkpoint file of one core: head, the state of every group, checksum. Format: `docs/formats/checkpoint.md`.
+//! The checkpoint file of one core: head, the state of every group, checksum. Format:
+//! `docs/internals/formats/checkpoint.md`.
 
 use std::collections::BTreeMap;
 use std::io;

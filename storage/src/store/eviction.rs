@@ -1,4 +1,4 @@
-//! Keeps a core's flushed entries and read windows within the sum of their two budgets (docs/adr/0010-read-cache.md).
+//! Keeps a core's flushed entries and read windows within the sum of their two budgets (ADR 0010).
 //!
 //! Tails borrow the part of the read cache's budget that holds no windows. When both budgets are full, the oldest flush
 //! or the least recently used window goes, whichever is older.

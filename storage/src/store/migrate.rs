@@ -1,4 +1,4 @@
-//! The migration of a log to another core of its node (docs/adr/0027). Its files stay in place, and its state moves
+//! The migration of a log to another core of its node (ADR 0027). Its files stay in place, and its state moves
 //! from one core's checkpoint to the other's.
 //!
 //! | step | after a crash, the log is on |

@@ -1,4 +1,5 @@
-//! The core that owns a group: `group % cores`, unless the group has migrated. Format: `docs/formats/owners.md`.
+//! The core that owns a group: `group % cores`, unless the group has migrated. Format:
+//! `docs/internals/formats/owners.md`.
 //!
 //! Every drive has a copy of the list. A change is staged beside each copy and then renamed into place. The rename
 //! makes a migration final (`migrate.rs`), and needs no free space.

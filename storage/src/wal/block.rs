@@ -1,5 +1,5 @@
 //! A block of the write-ahead log: one durable write, which recovery takes whole or not at all. Format:
-//! `docs/formats/wal.md`.
+//! `docs/internals/formats/wal.md`.
 
 use crate::io::BLOCK_SIZE_BYTES;
 

@@ -1,4 +1,4 @@
-//! Keeps a core's writes within its share of a drive's flushes, while waiting gathers records (docs/adr/0026). Sans-IO.
+//! Keeps a core's writes within its share of a drive's flushes, while waiting gathers records (ADR 0026). Sans-IO.
 //!
 //! Clients that wait for their responses send again early in a pause, and then only lose time. Other records keep
 //! arriving to its end. So pauses go on while records arrive in their last part, and are tried again ever more seldom.

@@ -1,7 +1,7 @@
 //! The records of the write-ahead log.
 //!
 //! A record is one byte of kind, the group, and the kind's fields. Numbers are little-endian. The last field takes the
-//! remaining bytes. Lengths and checksums belong to the block (`docs/formats/wal.md`).
+//! remaining bytes. Lengths and checksums belong to the block (`docs/internals/formats/wal.md`).
 
 use bytes::{BufMut as _, Bytes};
 use thalweg_protocol::KafkaOffset;

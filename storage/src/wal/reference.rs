@@ -1,5 +1,5 @@
 //! A batch that is in its segment's file, as the write-ahead log records it. Format:
-//! `docs/formats/wal.md`.
+//! `docs/internals/formats/wal.md`.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! A node that says exactly what it is told to: `docs/formats/peer-connection.md`, written down a second time.
+//! A node that says exactly what it is told to: `docs/internals/formats/peer-connection.md`, written down a second
+//! time.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

@@ -7,7 +7,7 @@ use thalweg_testkit::{Broker, Cluster, Options, await_mention};
 use crate::support::{Operator, Outcome, Site, add_user, assert_says, may_write, record, secured, utf16};
 
 const MANUAL: &str = include_str!("../../../docs/cli/apply.md");
-const JSON_SCHEMA: &str = include_str!("../../../docs/formats/apply.schema.json");
+const JSON_SCHEMA: &str = include_str!("../../../docs/cli/apply.schema.json");
 
 /// `ACTION KIND NAME` of each entry in one of the report's lists.
 fn listed(outcome: &Outcome, list: &str) -> Vec<String> {

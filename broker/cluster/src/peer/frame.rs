@@ -1,4 +1,4 @@
-//! The encoding of peer frames (`docs/formats/peer-connection.md`).
+//! The encoding of peer frames (`docs/internals/formats/peer-connection.md`).
 //!
 //! A frame consists of a header, then message headers or one body, then entry data. Encoding does not copy large
 //! entries. The frame checksum skips the bytes that a record batch's own checksum covers; decoding verifies both.

@@ -1,5 +1,5 @@
 //! The peer handshake: both nodes identify themselves, and the called node may refuse
-//! (`docs/formats/peer-connection.md`).
+//! (`docs/internals/formats/peer-connection.md`).
 //!
 //! Each message is JSON after a magic number, a length and a checksum, so every version can read a refusal.
 

@@ -9,7 +9,7 @@ use super::record_codec;
 use super::streams::StreamsRecord;
 
 pub struct Readable {
-    /// As docs/formats/consumer-offsets.md names the record.
+    /// As docs/internals/formats/consumer-offsets.md names the record.
     pub kind: &'static str,
     pub key: Value,
     /// Null for a tombstone.

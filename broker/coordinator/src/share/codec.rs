@@ -1,5 +1,5 @@
 //! Keys and values of `__share_group_state`, byte for byte as Kafka 4.3 writes them
-//! (`docs/formats/share-group-state.md`).
+//! (`docs/internals/formats/share-group-state.md`).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_model::metadata::ForkNumber;

@@ -1,4 +1,4 @@
-//! Recognises the delayed requests of a producer that keeps its epoch (docs/adr/0074-delayed-batches.md).
+//! Recognises the delayed requests of a producer that keeps its epoch (docs/internals/adr/0074-delayed-batches.md).
 
 use std::time::Instant;
 

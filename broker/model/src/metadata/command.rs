@@ -1,6 +1,6 @@
 //! The commands of the controller's log. Each is one JSON record, so any tool that reads Kafka logs can show it.
 //!
-//! The format is documented in `docs/formats/controller-log.md`.
+//! The format is documented in `docs/internals/formats/controller-log.md`.
 
 use std::collections::BTreeMap;
 

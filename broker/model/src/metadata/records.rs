@@ -1,6 +1,6 @@
 //! Converts an image to and from the records of a controller snapshot.
 //!
-//! The format is documented in `docs/formats/controller-snapshot.md`.
+//! The format is documented in `docs/internals/formats/controller-snapshot.md`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The cluster's part in the remote store, and the origins of restored topics (docs/adr/0042-remote-store.md).
+//! The cluster's part in the remote store, and the origins of restored topics (ADR 0042).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -43,7 +43,7 @@ impl ClusterImage {
     }
 }
 
-/// Part of the log's format: see `docs/formats/controller-log.md`.
+/// Part of the log's format: see `docs/internals/formats/controller-log.md`.
 fn checksum(settings: &Overrides) -> u32 {
     let texts = settings.iter().flat_map(|(key, value)| [key, value]);
     texts.fold(0, |sum, text| crc32c::crc32c_append(crc32c::crc32c_append(sum, text.as_bytes()), &[0xff]))

@@ -100,7 +100,7 @@ impl Partition {
     }
 
     /// Acknowledges and serves the batches that a majority has without this leader, whose own write is still in flight
-    /// (docs/adr/0085). Returns false if `commit` is no news.
+    /// (docs/internals/adr/0085). Returns false if `commit` is no news.
     pub fn apply_early(&mut self, commit: RaftIndex) -> bool {
         // A mirror has no producer that waits for a batch. The controller applies its entries from Raft.
         let has_clients = self.serves() && !self.is_mirror() && self.group != GroupId::CONTROLLER;

@@ -1,4 +1,4 @@
-//! Write caching on a leader (docs/adr/0034): which batches are acknowledged and served before their commit.
+//! Write caching on a leader (docs/internals/adr/0034): which batches are acknowledged and served before their commit.
 //!
 //! A cached batch is *exposed* once all voters have received it and every earlier entry is committed or exposed. The high
 //! watermark covers exposed batches. Any other entry, such as a transaction's batch, therefore holds the cached ones

@@ -1,5 +1,5 @@
 //! Keeps the delayed requests of an aborted transaction out of the next one, for producers without KIP-890
-//! (docs/adr/0074-delayed-batches.md). Neither refusal is fatal to a client.
+//! (docs/internals/adr/0074-delayed-batches.md). Neither refusal is fatal to a client.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

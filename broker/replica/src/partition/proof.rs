@@ -1,4 +1,4 @@
-//! The reads that wait for a leader's proof that it has no successor (`docs/adr/0073-proof-of-leadership.md`).
+//! The reads that wait for a leader's proof that it has no successor (ADR 0073).
 
 use std::collections::VecDeque;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Compares a transactional duplicate with the stored batch (docs/adr/0074-delayed-batches.md). That one may be a delayed
+//! Compares a transactional duplicate with the stored batch (ADR 0074). That one may be a delayed
 //! batch of an aborted transaction, and a replica that was restarted or rebuilt no longer knows of the abort.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

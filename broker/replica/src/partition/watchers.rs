@@ -13,7 +13,7 @@ use thalweg_reactor::Signal;
 
 /// The partitions of one fetch session that have changed, by their slots in the session.
 ///
-/// The partitions' cores write to it directly (docs/adr/0036-fetch-sessions.md). A change is therefore listed before
+/// The partitions' cores write to it directly (ADR 0036). A change is therefore listed before
 /// its producer is answered.
 #[derive(Default, Debug)]
 pub struct Changes {

@@ -15,7 +15,7 @@ use thalweg_storage::log::{LogPoint, ProducerState, RemoteList};
 use super::{ReplicaHost, shipments};
 use crate::errors::fatal;
 
-/// The payload of a partition's Raft snapshot. Format: `docs/formats/peer-message.md`.
+/// The payload of a partition's Raft snapshot. Format: `docs/internals/formats/peer-message.md`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Offer {
     /// No records precede `next_offset`.

@@ -1,4 +1,4 @@
-//! The metrics of `GET /metrics` (docs/adr/0030-metrics.md).
+//! The metrics of `GET /metrics` (docs/internals/adr/0030-metrics.md).
 //!
 //! `table` defines all metrics. A core records events in its own [`Recorder`], and rare events go to the node's
 //! [`Metrics`]. The module `scrape` reads both.

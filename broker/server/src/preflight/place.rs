@@ -1,4 +1,5 @@
-//! A number that stays the same in a node's files, and differs in a copy of them. Format: `docs/formats/reach.md`.
+//! A number that stays the same in a node's files, and differs in a copy of them. Format:
+//! `docs/internals/formats/reach.md`.
 //!
 //! It combines a file's content with its inode and birth time, which no program that copies files keeps. Each start
 //! replaces the file, so an older content also shows if it was written over the node's own files.

@@ -1,4 +1,4 @@
-//! The memory that a response may take for its parts from the node's state (docs/adr/0071-paying-for-responses.md).
+//! The memory that a response may take for its parts from the node's state (ADR 0071).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

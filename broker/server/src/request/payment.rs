@@ -1,5 +1,5 @@
 //! Pays for a request before it is decoded, and for its response before that is built
-//! (docs/adr/0071-paying-for-responses.md). Large ones are decoded and encoded on a worker.
+//! (docs/internals/adr/0071-paying-for-responses.md). Large ones are decoded and encoded on a worker.
 
 use std::any::type_name;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! The file that keeps a node's ledger across restarts. `docs/formats/accounts.md` describes it.
+//! The file that keeps a node's ledger across restarts. `docs/internals/formats/accounts.md` describes it.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter};

@@ -56,7 +56,7 @@ impl NodeTls {
     }
 
     /// Checks that a certificate belongs to a node. A trusted issuer is not enough, because clients may use the same
-    /// authority (docs/adr/0022).
+    /// authority (docs/internals/adr/0022).
     ///
     /// # Errors
     /// A one-line reason for the operator.

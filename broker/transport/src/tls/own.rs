@@ -78,7 +78,7 @@ fn certified(settings: &TlsSettings, identity: Identity, provider: &CryptoProvid
 
 /// The crypto provider for the TLS of clients and nodes.
 fn cryptography() -> CryptoProvider {
-    #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake (docs/adr/0022)")]
+    #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake (docs/internals/adr/0022)")]
     ring::default_provider()
 }
 

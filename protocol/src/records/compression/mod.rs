@@ -2,7 +2,7 @@
 //!
 //! Decompression streams through the codec's window, and stops at a limit of output. A core decompresses only
 //! [light](is_light) bytes, or works against a [`Deadline`]. Other threads wait for the process's
-//! [budget](set_memory_budget) before they hold a large window or a large batch (docs/adr/0076-decompression.md).
+//! [budget](set_memory_budget) before they hold a large window or a large batch (ADR 0076).
 
 mod budget;
 mod decompressor;

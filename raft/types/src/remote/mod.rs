@@ -1,5 +1,5 @@
 //! A partition's segments in the remote store, and the entries that change their list. Formats:
-//! `docs/formats/remote.md`.
+//! `docs/internals/formats/remote.md`.
 
 mod list;
 mod page;

@@ -1,4 +1,4 @@
-//! The items of a list: segments, and references to the pages that list further ones (docs/adr/0054-pages.md).
+//! The items of a list: segments, and references to the pages that list further ones (ADR 0054).
 
 use bytes::{Buf as _, BufMut as _};
 use thalweg_protocol::{KafkaOffset, TimestampMs};

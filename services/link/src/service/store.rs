@@ -1,4 +1,4 @@
-//! The records of links, in a compacted topic. Format: `docs/formats/links.md`.
+//! The records of links, in a compacted topic. Format: `docs/internals/formats/links.md`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Signs of life, by which copies of one cluster notice each other (docs/adr/0056-collection.md).
+//! Signs of life, by which copies of one cluster notice each other (docs/internals/adr/0056-collection.md).
 //!
 //! A sign's random token is committed to the metadata before its file is written. So a file with an unknown token is
 //! from another copy of the cluster, or from a time that this one has forgotten.

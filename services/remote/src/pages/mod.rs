@@ -1,4 +1,4 @@
-//! The pages of partitions' lists (docs/adr/0054-pages.md).
+//! The pages of partitions' lists (docs/internals/adr/0054-pages.md).
 //!
 //! | module | job |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! A *head* has a tiered partition's list, as its leader of one term had it last (`docs/formats/remote.md`). Sans-IO.
+//! A *head* has a tiered partition's list, as its leader of one term had it last (`docs/internals/formats/remote.md`).
+//! Sans-IO.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Forks};

@@ -42,7 +42,7 @@ struct Service(Client);
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         // `reqwest` takes the process's provider. Another thread may have installed it.
-        #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake (docs/adr/0022)")]
+        #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake (ADR 0022)")]
         let _ = rustls::crypto::ring::default_provider().install_default();
 
         let may_be_plain = options.get_config_value(&ClientConfigKey::AllowHttp).as_deref() == Some("true");

@@ -1,5 +1,5 @@
 //! Direct appends: a run of batches is written once, to its position in the active segment, and the write-ahead log gets
-//! a reference to each at the same time (docs/adr/0025).
+//! a reference to each at the same time (docs/internals/adr/0025).
 //!
 //! These bytes are past the segment's logical end until they are committed. A flush then skips the blocks already
 //! written.

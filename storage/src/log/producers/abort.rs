@@ -1,5 +1,5 @@
 //! Tells the delayed requests of an aborted transaction from those of the next one, for a producer that keeps its epoch
-//! (docs/adr/0074-delayed-batches.md).
+//! (docs/internals/adr/0074-delayed-batches.md).
 //!
 //! Such a request arrives on a connection that its client has given up. librdkafka also gives its sequences to other
 //! records. Every replica notes the aborts, because it may lead when the request arrives. No file has this state.

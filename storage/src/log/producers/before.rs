@@ -1,4 +1,5 @@
-//! The producers at the start of a log, which a Raft snapshot carries. Format: `docs/formats/peer-message.md`.
+//! The producers at the start of a log, which a Raft snapshot carries. Format:
+//! `docs/internals/formats/peer-message.md`.
 
 use bytes::{Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;

@@ -1,4 +1,4 @@
-//! The part of a log that is in the remote store (docs/adr/0042-remote-store.md).
+//! The part of a log that is in the remote store (docs/internals/adr/0042-remote-store.md).
 //!
 //! The list of remote segments is replicated state. The *local start* is the first offset on this replica's drive. It
 //! is the replica's own, and reads before it go to the store.

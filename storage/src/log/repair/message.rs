@@ -1,4 +1,4 @@
-//! The messages of a repair, which travel between nodes. Format: `docs/formats/repair.md`.
+//! The messages of a repair, which travel between nodes. Format: `docs/internals/formats/repair.md`.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;

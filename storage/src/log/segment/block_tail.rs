@@ -2,7 +2,7 @@
 //!
 //! Segments and their indexes grow this way. A block is never overwritten while it holds the only copy of any data:
 //! checkpoints store the fragment until it is part of a whole block. Larger sectors are the exception
-//! (docs/adr/0053-large-sectors.md).
+//! (docs/internals/adr/0053-large-sectors.md).
 
 use std::io;
 use std::rc::Rc;

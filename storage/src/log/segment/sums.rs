@@ -1,5 +1,5 @@
 //! Checksums of the bytes that no batch's CRC covers. They are part of the log's state, so the files keep Kafka's
-//! format. See `docs/formats/checkpoint.md`.
+//! format. See `docs/internals/formats/checkpoint.md`.
 
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;

@@ -1,4 +1,4 @@
-//! A shipment's table of contents. Format: `docs/formats/shipment.md`.
+//! A shipment's table of contents. Format: `docs/internals/formats/shipment.md`.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;

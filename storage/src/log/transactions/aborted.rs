@@ -1,4 +1,4 @@
-//! The entries of Kafka's `.txnindex` files (`AbortedTxn`). See `docs/formats/txnindex.md`.
+//! The entries of Kafka's `.txnindex` files (`AbortedTxn`). See `docs/internals/formats/txnindex.md`.
 
 use bytes::{Buf as _, Bytes};
 use thalweg_protocol::{KafkaOffset, ProducerId};

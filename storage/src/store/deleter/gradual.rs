@@ -1,4 +1,4 @@
-//! Frees the space of deleted segments in small steps, with pauses for the producers' writes (docs/adr/0065).
+//! Frees the space of deleted segments in small steps, with pauses for the producers' writes (docs/internals/adr/0065).
 
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! The record of how far a core's write-ahead log and checkpoint have reached. Format: `docs/formats/reach.md`.
+//! The record of how far a core's write-ahead log and checkpoint have reached. Format:
+//! `docs/internals/formats/reach.md`.
 //!
 //! It lies outside the core's directory, with a copy on the next drive, so that it outlives the loss of either.
 //!

@@ -1,4 +1,4 @@
-//! A file of small values that are overwritten in place. Format: `docs/formats/reach.md`.
+//! A file of small values that are overwritten in place. Format: `docs/internals/formats/reach.md`.
 //!
 //! A write needs no free space and no commit of the file system's journal. A torn write loses only its own slot.
 

@@ -1,4 +1,4 @@
-//! Replay within `CoreLimits::replay_bytes` (docs/adr/0051-recovery-memory.md).
+//! Replay within `CoreLimits::replay_bytes` (docs/internals/adr/0051-recovery-memory.md).
 //!
 //! The first pass keeps the records while they fit. If they do not, a second pass reads them again, and flushes
 //! committed entries as it goes.

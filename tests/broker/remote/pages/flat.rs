@@ -1,4 +1,4 @@
-//! Writes a backup with a long flat list, as 0.3.0 has them, by `docs/formats/remote.md`.
+//! Writes a backup with a long flat list, as 0.3.0 has them, by `docs/internals/formats/remote.md`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! `thalweg kubernetes`: the steps that the Helm chart runs in its pods. The image has no shell (docs/adr/0045).
+//! `thalweg kubernetes`: the steps that the Helm chart runs in its pods. The image has no shell (ADR 0045).
 
 mod api;
 mod install;

@@ -1,5 +1,5 @@
-//! The encoding of controller snapshots (`docs/formats/controller-snapshot.md`). Like the log, a snapshot consists of
-//! record batches of JSON, so any tool for Kafka's logs can show it.
+//! The encoding of controller snapshots (`docs/internals/formats/controller-snapshot.md`). Like the log, a snapshot
+//! consists of record batches of JSON, so any tool for Kafka's logs can show it.
 
 use std::collections::BTreeSet;
 

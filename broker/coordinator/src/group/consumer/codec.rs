@@ -1,6 +1,6 @@
 //! Keys and values of a consumer group's records, byte for byte as Kafka 4.3 writes them
-//! (`docs/formats/consumer-offsets.md`). All values use version 0 and are flexible. Fields added after 4.0 are tagged.
-//! Tagged fields with default values are omitted, except in a member's records.
+//! (`docs/internals/formats/consumer-offsets.md`). All values use version 0 and are flexible. Fields added after 4.0
+//! are tagged. Tagged fields with default values are omitted, except in a member's records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -1,5 +1,5 @@
 //! Keys and values of a share group's records, byte for byte as Kafka 4.3 writes them
-//! (`docs/formats/consumer-offsets.md`).
+//! (`docs/internals/formats/consumer-offsets.md`).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

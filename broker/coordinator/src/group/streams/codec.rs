@@ -1,5 +1,6 @@
-//! Encodes a streams group's records, byte for byte as Kafka 4.4 writes them (`docs/formats/consumer-offsets.md`).
-//! [`super::decode`] reads them. All values use version 0 and are flexible.
+//! Encodes a streams group's records, byte for byte as Kafka 4.4 writes them
+//! (`docs/internals/formats/consumer-offsets.md`). [`super::decode`] reads them. All values use version 0 and are
+//! flexible.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use thalweg_protocol::StrBytes;

@@ -1,4 +1,4 @@
-//! The record of a copied commit. Format: `docs/formats/transaction-state.md`.
+//! The record of a copied commit. Format: `docs/internals/formats/transaction-state.md`.
 
 use std::collections::BTreeSet;
 

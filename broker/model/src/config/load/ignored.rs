@@ -1,5 +1,5 @@
 //! Settings about membership or identity that a node cannot honour. Ignored in silence, they would split a cluster,
-//! or change who a client is. See `docs/adr/0047-directories-and-identity.md`.
+//! or change who a client is. See `docs/internals/adr/0047-directories-and-identity.md`.
 
 use super::quorum::{self, BOOTSTRAP, ROLES, VOTERS};
 use super::settings::CONTROLLER_LISTENERS;

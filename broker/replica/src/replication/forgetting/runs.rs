@@ -1,4 +1,5 @@
-//! A node's account of its latest runs, and its peers' memory of them. Sans-IO. Format: `docs/formats/reach.md`.
+//! A node's account of its latest runs, and its peers' memory of them. Sans-IO. Format:
+//! `docs/internals/formats/reach.md`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Replicas migrate from a busy core to an idle one of the same node (docs/adr/0027). [`Migrator`] is the protocol, and
+//! Replicas migrate from a busy core to an idle one of the same node (ADR 0027). [`Migrator`] is the protocol, and
 //! the functions here are its steps on one core.
 //!
 //! For its Raft group a migration is a restart of the replica. Only followers and sole replicas migrate, so no other

@@ -1,4 +1,4 @@
-//! Moves leaderships off a node whose drives hang or crawl (`docs/adr/0049-slow-drives.md`).
+//! Moves leaderships off a node whose drives hang or crawl (`docs/internals/adr/0049-slow-drives.md`).
 //!
 //! `gauge` measures a drive, `watch` compares the node with its peers, and `heir` decides for one group. This file has
 //! their tasks. **Invariant:** no step waits for a write on this node, or for the controller.

@@ -1,5 +1,5 @@
 //! Keeps a delayed request of an earlier transaction from the coordinator, for a producer that keeps its epoch
-//! (docs/adr/0074-delayed-batches.md).
+//! (docs/internals/adr/0074-delayed-batches.md).
 
 use thalweg_coordinator::transaction::TransactionVersion;
 use thalweg_protocol::error::ErrorCode;

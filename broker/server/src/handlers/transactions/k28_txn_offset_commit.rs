@@ -2,7 +2,7 @@
 //!
 //! Behaviour: commits offsets within a transaction, and responds once they are durable. The offsets become visible when
 //! the transaction commits. The transaction coordinator verifies the partition first, as for Produce. A commit that
-//! may belong to an aborted transaction closes its connection (docs/adr/0074-delayed-batches.md).
+//! may belong to an aborted transaction closes its connection (docs/internals/adr/0074-delayed-batches.md).
 //! An offset with an epoch of a history that a fork has ended is stored as the fork's offset (ADR 0078).
 //! A request of more than one [piece](crate::handlers::pieces) is verified and written piece by piece.
 //!

@@ -22,7 +22,7 @@ const GAPS_MAX: usize = 32;
 /// The volumes of one day, by space and user.
 type Day = BTreeMap<Box<str>, BTreeMap<Box<str>, Volume>>;
 
-/// Owned by the keeper's thread. `docs/formats/accounts.md` describes its stored form.
+/// Owned by the keeper's thread. `docs/internals/formats/accounts.md` describes its stored form.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Ledger {
     topics: BTreeMap<Uuid, TopicLedger>,

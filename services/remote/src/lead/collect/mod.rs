@@ -1,4 +1,4 @@
-//! Deletes old cuts and unused objects (docs/adr/0056-collection.md).
+//! Deletes old cuts and unused objects (docs/internals/adr/0056-collection.md).
 //!
 //! | an object that nothing names | goes | decided in |
 //! |---|---|---|

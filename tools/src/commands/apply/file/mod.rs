@@ -1,4 +1,4 @@
-//! The file's format. `docs/formats/apply.schema.json` describes it for editors.
+//! The file's format. `docs/cli/apply.schema.json` describes it for editors.
 
 mod document;
 pub(super) mod groups;
