@@ -8,6 +8,7 @@ mod modes;
 mod place;
 mod resources;
 mod strangers;
+mod unmounted;
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
@@ -126,6 +127,8 @@ fn raise(resource: Resource) -> u64 {
 
 /// Creates or checks every data directory, and locks it.
 pub fn claim_directories(config: &Config) -> Result<Identity, String> {
+    unmounted::refuse(&config.log_dirs)?;
+
     let mut locks = Vec::with_capacity(config.log_dirs.len());
     let mut metas = Vec::with_capacity(config.log_dirs.len());
     for dir in &config.log_dirs {
