@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use thalweg_protocol::KafkaOffset;
 
@@ -48,6 +48,8 @@ struct Doomed {
     path: PathBuf,
     is_directory: bool,
     due: Instant,
+    /// The broker lacked the right to remove it.
+    was_refused: bool,
 }
 
 /// The replica that has a directory's name now.
@@ -72,6 +74,8 @@ impl PathUser {
 
 /// The limit on a file name's length. `UnifiedLog.logDeleteDirName` also shortens the topic to fit.
 const NAME_LEN_MAX: usize = 255;
+
+const REFUSED_RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
 impl Deleter {
     pub(super) fn remove_log(&self, log: LogRef, sequence: WalSequence) {
@@ -223,7 +227,12 @@ impl Deleter {
 
     pub(super) fn doom(&self, inner: &Inner, path: PathBuf, is_directory: bool, delay_ms: i64) {
         let due = after(inner.shared.instant(), delay_ms);
-        self.doomed.borrow_mut().push(Doomed { path, is_directory, due });
+        self.doomed.borrow_mut().push(Doomed { path, is_directory, due, was_refused: false });
+    }
+
+    fn postpone(&self, refused: Doomed, now: Instant) {
+        let due = now + REFUSED_RETRY_INTERVAL;
+        self.doomed.borrow_mut().push(Doomed { due, was_refused: true, ..refused });
     }
 
     /// Removes the files and directories whose delay has passed. Removed replicas do not keep a drive full that long.
@@ -234,11 +243,20 @@ impl Deleter {
             let due = {
                 let mut doomed = self.doomed.borrow_mut();
                 let is_full = inner.is_low_on_space.get();
-                let at = doomed.iter().position(|doomed| doomed.due <= now || is_full && doomed.is_directory);
+                let is_urgent = |doomed: &Doomed| is_full && doomed.is_directory && !doomed.was_refused;
+                let at = doomed.iter().position(|doomed| doomed.due <= now || is_urgent(doomed));
                 at.map(|at| doomed.swap_remove(at))
             };
             let Some(due) = due else { return Ok(()) };
-            remove(inner.shared.disk.as_ref(), &due).await?;
+            match remove(inner.shared.disk.as_ref(), &due).await {
+                Ok(()) => {}
+                // The files are no longer part of any log, so they only cost space.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    tracing::error!(path = %due.path.display(), "cannot remove deleted records; correct their owner");
+                    self.postpone(due, now);
+                }
+                Err(error) => return Err(StorageError::io("remove", &due.path)(error)),
+            }
         }
     }
 
@@ -367,13 +385,13 @@ impl Deleter {
     }
 }
 
-async fn remove(disk: &dyn Disk, due: &Doomed) -> Result<(), StorageError> {
+async fn remove(disk: &dyn Disk, due: &Doomed) -> io::Result<()> {
     let removed =
         if due.is_directory { disk.remove_dir_all(&due.path).await } else { disk.remove_file(&due.path).await };
     match is_done(removed) {
         // The replica's core has renamed another directory to this name meanwhile, and removes that itself.
         Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
-        removed => removed.map(|_| ()).map_err(StorageError::io("remove", &due.path)),
+        removed => removed.map(drop),
     }
 }
 
@@ -413,7 +431,7 @@ mod tests {
             block_on(sim.write_file(&dir.join("file"), Bytes::from_static(b"old"))).unwrap();
         }
         sim.change_faults(|faults| faults.one_at_a_time = true);
-        let due = Doomed { path: aside.to_path_buf(), is_directory: true, due: Instant::now() };
+        let due = Doomed { path: aside.to_path_buf(), is_directory: true, due: Instant::now(), was_refused: false };
         let mut removal = Box::pin(remove(&sim, &due));
         assert!((&mut removal).now_or_never().is_none());
         block_on(sim.rename(next, aside)).unwrap();

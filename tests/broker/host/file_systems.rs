@@ -1,4 +1,4 @@
-//! Data directories that take no direct writes of 4 KiB.
+//! Data directories that take no direct writes of 4 KiB, are not mounted, or refuse a removal.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -52,6 +52,58 @@ fn a_file_system_without_o_direct_serves_with_a_warning() {
         broker.restart();
         assert_eq!(eventually(|| try_operate(broker.bootstrap(), "consume greetings -e")).trim(), "hello");
     }
+}
+
+#[test]
+fn a_node_founds_no_cluster_in_the_mount_point_of_its_missing_drive() {
+    if !have("mount-points", &[Need::Mounts]) {
+        return;
+    }
+    let scratch = scratch_dir();
+    let point = scratch.path().canonicalize().unwrap().join("drive");
+    let table = scratch.path().join("fstab");
+    fs::create_dir(&point).unwrap();
+    fs::write(&table, format!("LABEL=thalweg {} xfs nofail 0 2\n", point.display())).unwrap();
+
+    let broker = Broker::prepare(Options::default().property("log.dirs", point.join("data").display()));
+    let start = broker.command();
+    let mut with_table = Command::new("unshare");
+    with_table.args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/fstab && exec timeout 60 "$@""#]);
+    with_table.arg(&table).arg(start.get_program()).args(start.get_args());
+
+    let refusal = output_with_code(&mut with_table, 1);
+    assert!(refusal.contains("that is not mounted"), "{refusal}");
+    assert_eq!(fs::read_dir(&point).unwrap().count(), 0);
+}
+
+#[test]
+fn a_deleted_topic_that_cannot_be_removed_ends_neither_the_node_nor_its_next_start() {
+    const REFUSED: &str = "cannot remove deleted records";
+    let mut broker = Broker::prepare(Options::default().property("log.segment.delete.delay.ms", 0));
+    let has_leftover = |broker: &Broker| {
+        let mut entries = fs::read_dir(broker.data_dir()).unwrap();
+        entries.any(|entry| entry.unwrap().file_name().to_string_lossy().ends_with("-delete"))
+    };
+
+    with_failing_call(libc::SYS_unlinkat, libc::EACCES, || {
+        broker.restart();
+        operate(broker.bootstrap(), "topic create greetings");
+        operate(broker.bootstrap(), "produce greetings hello");
+        broker.stop();
+        broker.restart();
+        operate(broker.bootstrap(), "topic delete greetings");
+        broker.await_log(REFUSED);
+
+        broker.stop();
+        broker.restart();
+        eventually(|| if broker.log().matches(REFUSED).count() > 1 { Ok(()) } else { Err(broker.log_tail()) });
+        operate(broker.bootstrap(), "topic create greetings");
+        broker.stop();
+    });
+    assert!(has_leftover(&broker));
+
+    broker.restart();
+    eventually(|| if has_leftover(&broker) { Err(broker.log_tail()) } else { Ok(()) });
 }
 
 /// XFS on a loop device. It is unmounted and detached when it is dropped.

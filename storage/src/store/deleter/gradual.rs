@@ -20,7 +20,7 @@ impl Deleter {
         let now = disk.instant();
         let due: Vec<Doomed> = self.doomed.borrow().iter().filter(|doomed| doomed.due <= now).cloned().collect();
 
-        for Doomed { path, is_directory, due } in due.into_iter().take_while(|_| has_time(inner)) {
+        for Doomed { path, is_directory, due, .. } in due.into_iter().take_while(|_| has_time(inner)) {
             if is_directory {
                 for name in disk.read_dir(&path).await.unwrap_or_default() {
                     shrink(inner, &path.join(name), due).await;
