@@ -7,6 +7,8 @@ use uuid::Uuid;
 pub const MODE: &str = "thalweg.table.mode";
 /// The topic setting with the only fields that its table has.
 pub const FIELDS: &str = "thalweg.table.fields";
+/// The topic's setting that says whether its table decodes values.
+pub const VALUES: &str = "thalweg.table.values";
 /// The name in that list for a record's key.
 pub const KEY_FIELD: &str = "kafka.key";
 /// The catalog's namespace for the topics' rows.

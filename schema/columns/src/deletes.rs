@@ -64,9 +64,10 @@ pub fn read_deletes(file: &Bytes) -> Result<Vec<Deletes>> {
     read_column::<Int64Type>(file, POSITION_ID, |position| positions.push(u32::try_from(position).ok()))?;
 
     let mut positions = positions.into_iter();
-    let deletes_of = |(url, count): (ByteArray, usize)| {
+    let mut deletes = Vec::with_capacity(runs.len());
+    for (url, count) in runs {
         let positions = positions.by_ref().take(count).collect::<Option<_>>().ok_or(Error::OtherColumns)?;
-        Ok(Deletes { url: url.as_utf8()?.to_owned(), positions })
-    };
-    runs.into_iter().map(deletes_of).collect()
+        deletes.push(Deletes { url: url.as_utf8()?.to_owned(), positions });
+    }
+    Ok(deletes)
 }

@@ -164,10 +164,13 @@ impl Shape {
             Dynamic::Map(entries) => {
                 let mut entries: Vec<(MapKey, Dynamic)> = entries.into_iter().collect();
                 entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-                let entry = |(key, value): (MapKey, Dynamic)| {
-                    Ok((Self::Plain.value(key.into(), room)?, self.value(value, room)?))
-                };
-                Value::Map(entries.into_iter().map(entry).collect::<Result<_>>()?)
+
+                let mut map = Vec::with_capacity(entries.len());
+                for (key, value) in entries {
+                    let key = Self::Plain.value(key.into(), room)?;
+                    map.push((key, self.value(value, room)?));
+                }
+                Value::Map(map)
             }
         })
     }

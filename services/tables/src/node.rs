@@ -25,32 +25,31 @@ pub async fn run<S: Site>(site: S) {
     let mut writers = BTreeMap::<Uuid, Rc<()>>::new();
     let mut markers = BTreeMap::new();
     let mut leading = None;
-    let mut looked_at = None;
     let mut is_in_use = false;
-    let mut objected_at = None;
+    // The version of the metadata for which this node's objections and marks are complete.
+    let mut settled_at = None;
     loop {
         site.sleep(if is_in_use { TICK } else { IDLE_TICK }).await;
         let image = site.image();
-        if looked_at.replace(image.version) != Some(image.version) {
+        if settled_at != Some(image.version) {
             is_in_use = has_work(&image);
+            if is_in_use {
+                let changes: Vec<Command> =
+                    objections::of_this_node(&site, &image).into_iter().map(Command::from).collect();
+                if !changes.is_empty() && site.submit(changes).await.is_err() {
+                    continue;
+                }
+                for url in urls(&site, &image) {
+                    markers.entry(url.clone()).or_insert_with(|| Task::spawn(&*site, marks::write(site.clone(), url)));
+                }
+            }
+            settled_at = Some(image.version);
         }
         if !is_in_use {
             leading = None;
             continue;
         }
 
-        if objected_at != Some(image.version) {
-            let changes: Vec<Command> =
-                objections::of_this_node(&site, &image).into_iter().map(Command::from).collect();
-            if !changes.is_empty() && site.submit(changes).await.is_err() {
-                continue;
-            }
-            objected_at = Some(image.version);
-        }
-
-        for url in urls(&site, &image) {
-            markers.entry(url.clone()).or_insert_with(|| Task::spawn(&*site, marks::write(site.clone(), url)));
-        }
         let is_controller = site.members().await.controller == Some(site.node());
         leading = is_controller.then(|| leading.unwrap_or_else(|| Task::spawn(&*site, lead::run(site.clone()))));
 

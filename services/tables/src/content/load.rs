@@ -72,8 +72,8 @@ impl Content {
             }
 
             let mut dead = self.dead_positions(first).into_iter().peekable();
-            let live = (0..).zip(keys).filter(|(position, _)| dead.next_if_eq(position).is_none());
-            visit(&mut live.map(|(position, key): (u32, _)| (key, first.plus(position.into()))))?;
+            let live = (0_u32..).zip(keys).filter(|(position, _)| dead.next_if_eq(position).is_none());
+            visit(&mut live.map(|(position, key)| (key, first.plus(position.into()))))?;
         }
         Ok(())
     }

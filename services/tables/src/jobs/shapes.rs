@@ -145,20 +145,23 @@ impl ChangeEvent {
     }
 }
 
-/// In a list of numbers, Debezium spells it with one number for each byte.
 fn has_placeholder(value: &Value<'_>) -> bool {
-    let is_byte =
-        |(item, byte): (&Value<'_>, &u8)| *item == Value::Int((*byte).into()) || *item == Value::Long((*byte).into());
     match value {
         Value::Bytes(text) if UNAVAILABLE_ENCODED.contains(&&**text) => true,
         Value::Bytes(text) => {
             text.starts_with(UNAVAILABLE) || text.strip_prefix(b"{\"").is_some_and(|it| it.starts_with(UNAVAILABLE))
         }
-        Value::List(items) if items.len() == UNAVAILABLE.len() && items.iter().zip(UNAVAILABLE).all(is_byte) => true,
+        Value::List(items) if spells_placeholder(items) => true,
         Value::Struct(parts) | Value::List(parts) => parts.iter().any(has_placeholder),
         Value::Map(entries) => entries.iter().any(|(key, value)| has_placeholder(key) || has_placeholder(value)),
         _ => false,
     }
+}
+
+/// In a list of numbers, Debezium spells it with one number for each byte.
+fn spells_placeholder(items: &[Value<'_>]) -> bool {
+    let is_byte = |item: &Value<'_>, byte: u8| *item == Value::Int(byte.into()) || *item == Value::Long(byte.into());
+    items.len() == UNAVAILABLE.len() && items.iter().zip(UNAVAILABLE).all(|(item, byte)| is_byte(item, *byte))
 }
 
 fn misfit(framed: &Framed<'_>, error: &thalweg_schema::Error) -> String {

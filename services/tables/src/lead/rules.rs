@@ -51,7 +51,8 @@ pub(super) fn new_table(topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Opti
 
 /// Whether a link has brought the topic's records, and no operator here has vouched for the registry's ids.
 fn is_of_unknown_origin(topic: &Topic) -> bool {
-    let is_vouched_for = topic.configs.get("thalweg.table.values").is_some_and(|values| values.trim() == "schema");
+    let is_vouched_for =
+        topic.configs.get(thalweg_messages::table::VALUES).is_some_and(|values| values.trim() == "schema");
     (topic.succession.copy_end.is_some() || topic.mirror.is_some()) && !is_vouched_for
 }
 

@@ -176,14 +176,15 @@ impl<'a, S: Site> Ingest<'a, S> {
             known.clear();
         }
         loop {
-            let serial_of =
-                |(key, source): (&SchemaKey, &Option<SchemaSource>)| (*key, source.as_ref().map(|it| it.serial));
+            let serial_of = |source: &Option<SchemaSource>| Some(source.as_ref()?.serial);
+            let known = self.schemas.as_ref();
+            let serials = known.map(|known| known.iter().map(|(key, source)| (*key, serial_of(source))).collect());
             let job = Convert {
                 mode: self.table.mode,
                 fields: self.table.fields.clone(),
                 layout: self.open.rows.history.layout().1.clone(),
                 pieces: pieces.to_vec(),
-                schemas: self.schemas.as_ref().map(|known| known.iter().map(serial_of).collect()),
+                schemas: serials,
                 bytes_max: self.records_bytes_max(),
                 records_max,
                 value_bytes_max: site.decoders().1 / MEMORY_PER_VALUE,
