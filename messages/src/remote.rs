@@ -35,6 +35,11 @@ pub enum StoreRequest {
     UnknownTopics {
         folder: Option<u64>,
     },
+    /// The groups' offsets in the store for which this node's metadata has no coordinator. The node fills in its
+    /// cluster's folder.
+    UnknownOffsets {
+        folder: Option<u64>,
+    },
     /// Every node tries the store out.
     Check,
     /// Answered with the job's number. The controller's leader runs the jobs.
@@ -165,6 +170,7 @@ pub enum StoreReply {
     Offsets(StoredOffsets),
     Jobs(Vec<ListedJob>),
     UnknownTopics(UnknownTopics),
+    UnknownOffsets(UnknownOffsets),
     Started(u64),
     /// The job, or the catalog, is not finished.
     Running(String),
@@ -260,6 +266,22 @@ pub struct StoredTopic {
     pub id: Uuid,
     /// `None` for a tiered topic that the newest cut lacks, because only cuts have names.
     pub name: Option<String>,
+}
+
+/// The groups' offsets that a recovery from a node's metadata loses, because their coordinators' topic was created
+/// without that node.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UnknownOffsets {
+    pub node: i32,
+    /// The node lacks `__consumer_offsets`, so it knows no group at all.
+    pub lacks_groups: bool,
+    pub offsets: Vec<StoredOffset>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StoredOffset {
+    pub topic_id: Uuid,
+    pub offset: UnsetOffset,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

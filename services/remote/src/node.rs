@@ -297,6 +297,9 @@ impl<S: Site> Node<S> {
             StoreRequest::UnknownTopics { folder } => {
                 recovery::preview_topics(shared, folder).await.map(StoreReply::UnknownTopics)
             }
+            StoreRequest::UnknownOffsets { folder } => {
+                recovery::preview_all_offsets(shared, folder).await.map(StoreReply::UnknownOffsets)
+            }
             StoreRequest::Start(_) | StoreRequest::Poll { .. } | StoreRequest::Jobs | StoreRequest::Cancel { .. } => {
                 let nobody = || Error::Unavailable("the controller has no leader".to_owned());
                 let leader = shared.site.members().await.controller.ok_or_else(nobody)?;

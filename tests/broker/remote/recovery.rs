@@ -362,6 +362,39 @@ fn a_recovery_from_a_stale_node_shows_what_only_a_cut_has() {
 }
 
 #[test]
+fn a_recovery_from_a_node_that_missed_the_first_groups_prints_their_offsets() {
+    let store = scratch_dir();
+    let settings = [
+        "offsets.topic.num.partitions=1",
+        "offsets.topic.replication.factor=2",
+        "share.coordinator.state.topic.num.partitions=1",
+        "share.coordinator.state.topic.replication.factor=2",
+    ];
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&settings));
+    site.run("topic create orders");
+    site.write("orders", &numbers(0..5));
+    await_cut(&site);
+    eventually(|| site.try_run("cluster health"));
+
+    stop_third(&mut cluster);
+    site.commit("billing", "orders", 4);
+    eventually(|| site.try_run("group reset-offsets jobs --topic orders --to-offset 2 --share --execute"));
+    let mut names = 0..;
+    eventually(|| site.try_run(&format!("backup create try-{}", names.next().unwrap())));
+    for lost in [1, 2] {
+        cluster.node(lost).kill9();
+    }
+
+    cluster.node(3).spawn();
+    let kept = Site::at(cluster.node(3).bootstrap());
+    let recover = "cluster recover --metadata --keep 3";
+    let preview = kept.says(recover, "billing,orders,0,4");
+    assert!(preview.contains("jobs,orders,0,2") && preview.contains("has no groups"), "{preview}");
+    kept.refuses(&format!("{recover} --execute"), "`--accept missing-offsets`");
+    kept.says(&format!("{recover} --execute --accept missing-offsets"), "billing,orders,0,4");
+}
+
+#[test]
 #[ignore = "long form: .ci/full remote"]
 fn a_recovery_of_the_metadata_shows_a_tiered_topic_that_no_cut_has() {
     let store = scratch_dir();

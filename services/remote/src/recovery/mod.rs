@@ -7,7 +7,7 @@
 //! | `decide` | compares those with the kept replica |
 //! | `transactions` | decides the transactions whose markers the store lacks |
 //! | `resume` | checks the store's records, hands them to the replica, and ends its wait |
-//! | `offsets` | finds the groups' offsets that the recovery of a coordinator's partition may lose |
+//! | `offsets` | finds the groups' offsets that the recovery of a coordinator's partition or of the metadata may lose |
 //! | `topics` | finds the topics that a recovery of the metadata may lose |
 
 mod decide;
@@ -29,7 +29,7 @@ use thalweg_replica::orders::recovery::{LogState, Order};
 use thalweg_replica::orders::remote::{self, Done, Standing};
 
 pub(crate) use self::heads::{audit_heads, delete_all_heads, note_change, tidy_heads};
-pub(crate) use self::offsets::preview_offsets;
+pub(crate) use self::offsets::{preview_all_offsets, preview_offsets};
 pub(crate) use self::search::preview;
 pub(crate) use self::topics::preview_topics;
 use crate::node::Shared;

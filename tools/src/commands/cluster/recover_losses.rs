@@ -2,7 +2,7 @@
 
 use thalweg_messages::admin::{LeftReplica, LeftState, Leftover, MetadataNode, MetadataReport, StoredPartition};
 use thalweg_messages::loss::{Loss, LossKind};
-use thalweg_messages::remote::StoredOffsets;
+use thalweg_messages::remote::{StoredOffsets, UnknownOffsets};
 use thalweg_text::time::format_ms;
 
 /// The end of a log. As in Raft, the epoch counts first.
@@ -103,8 +103,8 @@ fn with_count(loss: Loss, offsets: i64) -> Loss {
 
 /// The changes of the metadata that another live node could save.
 pub(super) fn of_metadata(metadata: &MetadataReport, node: i32) -> Vec<Loss> {
-    let end = |of: &MetadataNode| of.term.zip(of.index);
-    let kept_end = metadata.nodes.iter().find(|one| one.node == node).and_then(end);
+    let kept_end = metadata_end(metadata, node);
+    let end = |of: &MetadataNode| metadata_end(metadata, of.node);
     let Some(best) = metadata.nodes.iter().filter(|one| end(one) > kept_end).max_by_key(|one| end(one)) else {
         return Vec::new();
     };
@@ -116,9 +116,37 @@ pub(super) fn of_metadata(metadata: &MetadataReport, node: i32) -> Vec<Loss> {
     details.into_iter().map(|detail| Loss::new(LossKind::RemovedRecords, "the metadata", detail)).collect()
 }
 
+/// The groups' offsets whose coordinators' topic was created without the kept node.
+pub(super) fn of_coordinator_topics(metadata: &MetadataReport, node: i32, unknown: &UnknownOffsets) -> Option<Loss> {
+    // The responding node has looked at its own metadata, which proves something only if the kept node has it all.
+    let is_ahead = metadata_end(metadata, unknown.node) > metadata_end(metadata, node);
+    if unknown.offsets.is_empty() && !is_ahead {
+        return None;
+    }
+
+    let detail = if unknown.node == node {
+        format!("node {node} lacks groups' offsets that a cut has; set the printed offsets before those groups return")
+    } else {
+        format!("node {node} may lack the topic with the groups' offsets; to find out, set `-b` to that node")
+    };
+    Some(Loss::new(LossKind::MissingOffsets, "the metadata", detail))
+}
+
+pub(super) fn of_unknown_coordinator_topics(node: i32) -> Loss {
+    let detail = format!("the remote store cannot be read, and may have offsets of groups that node {node} lacks");
+    Loss::new(LossKind::MissingOffsets, "the metadata", detail)
+}
+
+/// The term and the index of a node's last entry.
+fn metadata_end(metadata: &MetadataReport, node: i32) -> Option<(u64, u64)> {
+    let report = metadata.nodes.iter().find(|one| one.node == node)?;
+    report.term.zip(report.index)
+}
+
 #[cfg(test)]
 mod tests {
     use thalweg_messages::admin::MetadataChange;
+    use thalweg_messages::remote::{StoredOffset, UnsetOffset};
 
     use super::*;
 
@@ -217,5 +245,24 @@ mod tests {
         let details: Vec<_> = of_metadata(&metadata, 1).into_iter().map(|loss| loss.detail).collect();
         let longer = "the log of node 3 is ahead of node 1; keep that one to lose less";
         assert_eq!(details, [longer, "node 1 lacks a change: topic late created"]);
+    }
+
+    #[test]
+    fn only_the_kept_node_or_one_behind_it_can_rule_lost_offsets_out() {
+        let node = |node, index| MetadataNode { node, votes: true, term: Some(2), index: Some(index) };
+        let nodes = vec![node(1, 7), node(2, 8), node(3, 9)];
+        let metadata = MetadataReport { leader: None, refused: None, nodes, changes: Vec::new() };
+        let offset = UnsetOffset { group: "g".into(), is_share: false, topic: "t".into(), partition: 0, offset: 4 };
+        let stored = StoredOffset { topic_id: uuid::Uuid::nil(), offset };
+        let detail = |responding, count| {
+            let unknown = UnknownOffsets { node: responding, lacks_groups: true, offsets: vec![stored.clone(); count] };
+            of_coordinator_topics(&metadata, 2, &unknown).map_or_else(String::new, |loss| loss.detail)
+        };
+
+        assert_eq!(detail(1, 0), "");
+        assert_eq!(detail(2, 0), "");
+        assert!(detail(2, 1).starts_with("node 2 lacks"));
+        assert!(detail(1, 1).starts_with("node 2 may lack"));
+        assert!(detail(3, 0).starts_with("node 2 may lack"));
     }
 }

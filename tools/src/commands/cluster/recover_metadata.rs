@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 use thalweg_messages::admin::{AdminReply, AdminRequest, MetadataNode, MetadataReport};
 use thalweg_messages::loss::{Consent, Losses};
-use thalweg_messages::remote::{StoreReply, StoreRequest, UnknownTopics};
+use thalweg_messages::remote::{StoreReply, StoreRequest, UnknownOffsets, UnknownTopics, UnsetOffset};
 use thalweg_protocol::uuid_text;
 use thalweg_tools_base::consent;
 
@@ -13,6 +13,7 @@ use super::recover_losses;
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::commands::remote::ask;
+use crate::commands::remote::restore::offsets_text;
 use crate::failure::Failure;
 use crate::output::{Table, commas};
 use crate::time::format_ms;
@@ -23,8 +24,13 @@ struct Report {
     metadata: MetadataReport,
     /// The node whose metadata was kept.
     kept: Option<i32>,
-    /// The changes that `--keep` gives up, although a live node has them.
+    /// The changes and offsets that `--keep` gives up, although a live node or the store has them.
     losses: Losses,
+    /// The node to keep has no `__consumer_offsets`.
+    lacks_groups: bool,
+    /// The offsets in a cut whose coordinators' topic that node lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unset_offsets: Vec<UnsetOffset>,
     /// The remote store's topics that the responding node lacks.
     stored: UnknownTopics,
     /// The reason why they are unknown.
@@ -36,21 +42,38 @@ pub(super) fn run(global: &Global, keep: Option<i32>, execute: bool, consent: &C
     let AdminReply::Metadata(metadata) = cluster.admin(&AdminRequest::Metadata)? else {
         return Err(Failure::new("cannot fetch the state of the cluster's metadata"));
     };
-    let (stored, store_problem) = match stored_topics(&mut cluster, &metadata) {
+    let (stored, mut store_problem) = match stored_topics(&mut cluster, &metadata) {
         Ok(stored) => (stored, None),
         Err(failure) => (UnknownTopics::default(), Some(failure.to_string())),
     };
 
     let mut losses = Losses::default();
+    let mut lacked = UnknownOffsets::default();
     if let Some(node) = keep {
         check(&metadata, node)?;
         losses.extend(recover_losses::of_metadata(&metadata, node));
+        match unknown_offsets(&mut cluster) {
+            Ok(unknown) => {
+                losses.extend(recover_losses::of_coordinator_topics(&metadata, node, &unknown));
+                if unknown.node == node {
+                    lacked = unknown;
+                }
+            }
+            Err(failure) => {
+                losses.push(recover_losses::of_unknown_coordinator_topics(node));
+                store_problem.get_or_insert(failure.to_string());
+            }
+        }
         if execute {
             losses.check(consent)?;
             cluster.admin(&AdminRequest::KeepMetadata { node })?;
         }
     }
-    let report = Report { metadata, kept: keep.filter(|_| execute), losses, stored, store_problem };
+
+    let kept = if execute { keep } else { None };
+    let unset_offsets = lacked.offsets.into_iter().map(|stored| stored.offset).collect();
+    let report =
+        Report { metadata, kept, losses, lacks_groups: lacked.lacks_groups, unset_offsets, stored, store_problem };
     global.output().emit(&report, |report| text_of(report, keep))
 }
 
@@ -61,6 +84,13 @@ fn stored_topics(cluster: &mut Cluster, metadata: &MetadataReport) -> Result<Unk
     }
     match ask(cluster, StoreRequest::UnknownTopics { folder: None })? {
         StoreReply::UnknownTopics(stored) => Ok(stored),
+        _ => Err(Failure::new("the broker's reply does not fit the request")),
+    }
+}
+
+fn unknown_offsets(cluster: &mut Cluster) -> Result<UnknownOffsets, Failure> {
+    match ask(cluster, StoreRequest::UnknownOffsets { folder: None })? {
+        StoreReply::UnknownOffsets(unknown) => Ok(unknown),
         _ => Err(Failure::new("the broker's reply does not fit the request")),
     }
 }
@@ -82,6 +112,9 @@ fn text_of(report: &Report, keep: Option<i32>) -> String {
     let metadata = &report.metadata;
     let mut text =
         nodes_of(metadata) + &changes_of(metadata) + &store_text_of(report) + &consent::render(&report.losses);
+    if report.lacks_groups {
+        text += "this metadata has no groups: any group that began without it starts where its reset policy says\n";
+    }
     let said = match (report.kept, keep) {
         (Some(node), _) => writeln!(
             text,
@@ -107,7 +140,7 @@ fn text_of(report: &Report, keep: Option<i32>) -> String {
     };
     // Writing to a `String` cannot fail.
     let _ = said;
-    text
+    text + &offsets_text(&report.unset_offsets)
 }
 
 fn store_text_of(report: &Report) -> String {

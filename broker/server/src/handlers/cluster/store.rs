@@ -1,6 +1,7 @@
 //! The admin API's requests for the remote store.
 
-use thalweg_messages::remote::{StoreReply, StoreRequest, StoreStatus, UnknownTopics};
+use thalweg_messages::remote::{StoreReply, StoreRequest, StoreStatus, UnknownOffsets, UnknownTopics};
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
@@ -20,6 +21,7 @@ pub(crate) const fn operation(request: &StoreRequest) -> Operation {
         StoreRequest::Node(_) => Operation::ClusterAction,
         StoreRequest::Check
         | StoreRequest::Stored { with_offsets: true, .. }
+        | StoreRequest::UnknownOffsets { .. }
         | StoreRequest::Start(_)
         | StoreRequest::Poll { .. }
         | StoreRequest::Cancel { .. } => Operation::Alter,
@@ -27,11 +29,15 @@ pub(crate) const fn operation(request: &StoreRequest) -> Operation {
 }
 
 pub(crate) async fn answer(context: &Context, request: StoreRequest) -> Result<StoreReply, Refused> {
-    if !matches!(request, StoreRequest::UnknownTopics { .. }) {
-        return ask_store(context, request).await;
+    // On a node that waits for the controller, only the cores have an image. They compare it with the store.
+    match request {
+        StoreRequest::UnknownTopics { .. } => unknown_topics(context).await,
+        StoreRequest::UnknownOffsets { .. } => unknown_offsets(context).await.map(StoreReply::UnknownOffsets),
+        _ => ask_store(context, request).await,
     }
+}
 
-    // On a node that waits for the controller, only the cores have an image.
+async fn unknown_topics(context: &Context) -> Result<StoreReply, Refused> {
     let image = context.core.image();
     let folder = image.remote.owner;
     if folder.is_none() {
@@ -42,6 +48,25 @@ pub(crate) async fn answer(context: &Context, request: StoreRequest) -> Result<S
         unknown.topics.retain(|topic| image.topic_by_id(topic.id).is_none());
     }
     Ok(reply)
+}
+
+async fn unknown_offsets(context: &Context) -> Result<UnknownOffsets, Refused> {
+    let image = context.core.image();
+    let folder = image.remote.owner;
+    let lacks_groups = image.topic(OFFSETS_TOPIC).is_none();
+    let lacks_share_groups = lacks_groups || image.topic(SHARE_STATE_TOPIC).is_none();
+
+    let mut offsets = Vec::new();
+    if folder.is_some()
+        && lacks_share_groups
+        && let StoreReply::UnknownOffsets(stored) = ask_store(context, StoreRequest::UnknownOffsets { folder }).await?
+    {
+        offsets = stored.offsets;
+    }
+    offsets.retain(|stored| lacks_groups || stored.offset.is_share);
+    // `topic restore` sets the offsets in a topic that the node lacks. They would skip records of its namesake.
+    offsets.retain(|stored| image.topic_by_id(stored.topic_id).is_some());
+    Ok(UnknownOffsets { node: context.core.shared.config.node_id.0, lacks_groups, offsets })
 }
 
 async fn ask_store(context: &Context, request: StoreRequest) -> Result<StoreReply, Refused> {
