@@ -110,6 +110,7 @@ fn run(arguments: &Arguments, services: &[Prepare], commit: &'static str, began:
         );
     }
     allocator::choose_page_size(config.budgets_bytes(), config.cores);
+    preflight::refuse_unmounted(&config.log_dirs)?;
     drives::leave_dead_ones(&mut config);
     let mut identity = preflight::claim_directories(&config)?;
     if arguments.accepts_loss {

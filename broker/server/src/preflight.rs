@@ -28,6 +28,7 @@ pub use self::losses::{accept_loss, begin_run};
 use self::meta::{Life, Meta};
 pub use self::modes::close_new_files;
 pub use self::resources::report_resources;
+pub use self::unmounted::refuse_unmounted;
 use crate::drives;
 use crate::startup_io::explain_ring_error;
 
@@ -127,8 +128,6 @@ fn raise(resource: Resource) -> u64 {
 
 /// Creates or checks every data directory, and locks it.
 pub fn claim_directories(config: &Config) -> Result<Identity, String> {
-    unmounted::refuse(&config.log_dirs)?;
-
     let mut locks = Vec::with_capacity(config.log_dirs.len());
     let mut metas = Vec::with_capacity(config.log_dirs.len());
     for dir in &config.log_dirs {

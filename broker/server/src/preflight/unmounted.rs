@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use thalweg_host::Mount;
 
 /// A node with data in any directory knows its drives, and runs without a missing one.
-pub(super) fn refuse(log_dirs: &[PathBuf]) -> Result<(), String> {
+pub fn refuse_unmounted(log_dirs: &[PathBuf]) -> Result<(), String> {
     if log_dirs.iter().any(|dir| dir.join("meta.properties").exists()) {
         return Ok(());
     }
