@@ -14,7 +14,7 @@ use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{
     CacheShare, CompactionBudget, CoreLimits, CoreShared, Delivery, LogConfig, LogDescriptor, LogPoint, LogRef,
-    LogStartError, NodePools, PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed,
+    LogStartError, NodePools, PartitionLog, ProducerState, SegmentTransfer, UpkeepStats, encode_installed,
 };
 use crate::types::{EntryKind, GroupId, GroupMap, HardState, Incarnation, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
@@ -88,7 +88,7 @@ pub struct StoreConfig {
     /// The part of both caches that may be used.
     pub cache_share: CacheShare,
     pub open_files_max: usize,
-    pub shipped_files_max: usize,
+    pub transfer_files_max: usize,
     /// The settings of recovered logs until `PartitionLog::set_config` is called.
     pub log_config: LogConfig,
     /// A log is flushed once it has this many committed, unflushed bytes.
@@ -131,7 +131,7 @@ impl Default for StoreConfig {
             read_cache_bytes: CoreLimits::default().read_cache_bytes,
             cache_share: CacheShare::default(),
             open_files_max: CoreLimits::default().open_files_max,
-            shipped_files_max: CoreLimits::default().shipped_files_max,
+            transfer_files_max: CoreLimits::default().transfer_files_max,
             log_config: LogConfig::default(),
             flush_bytes: CoreLimits::default().flush_bytes,
             unflushed_bytes: CoreLimits::default().unflushed_bytes,
@@ -154,7 +154,7 @@ impl StoreConfig {
     fn limits(&self) -> CoreLimits {
         self.limits.unwrap_or(CoreLimits {
             open_files_max: self.open_files_max,
-            shipped_files_max: self.shipped_files_max,
+            transfer_files_max: self.transfer_files_max,
             flush_bytes: self.flush_bytes,
             unflushed_bytes: self.unflushed_bytes,
             replay_bytes: self.unflushed_bytes / 2,
@@ -369,14 +369,14 @@ impl Store {
     ///
     /// # Errors
     /// When the disk fails or is full, or a segment is damaged.
-    pub async fn ship(&self, group: GroupId) -> Result<Option<Shipment>, StorageError> {
+    pub async fn pack_transfer(&self, group: GroupId) -> Result<Option<SegmentTransfer>, StorageError> {
         match self.log(group) {
             Some(log) => self.inner.pack_without_direct_appends(&log).await,
             None => Ok(None),
         }
     }
 
-    /// Prepares to receive a shipment from another replica. `contents` describes the shipment.
+    /// Prepares to receive a segment transfer from another replica. `contents` describes it.
     ///
     /// # Errors
     /// When the disk fails, or `contents` is invalid.
@@ -387,8 +387,8 @@ impl Store {
         Delivery::begin(self.existing(group), contents).await
     }
 
-    /// Replaces this replica's log with a completely received shipment. One record makes that durable. The term and the
-    /// vote are kept.
+    /// Replaces this replica's log with a completely received segment transfer. One record makes that durable. The term
+    /// and the vote are kept.
     ///
     /// # Panics
     /// When the delivery is no longer wanted.

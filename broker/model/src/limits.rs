@@ -266,25 +266,25 @@ pub const MEMBER_COMMANDS_MAX: usize = 500;
 /// Time without a follower's response after which a snapshot is offered again.
 pub const SNAPSHOT_ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// Outgoing shipments per core.
-pub const SHIPMENTS_PER_CORE_MAX: usize = 16;
-/// Concurrent incoming shipments per core.
+/// Outgoing segment transfers per core.
+pub const SEGMENT_TRANSFERS_PER_CORE_MAX: usize = 16;
+/// Concurrent incoming segment transfers per core.
 pub const DELIVERIES_PER_CORE_MAX: usize = 4;
 
-/// Time without a request after which the receiver is assumed to have abandoned a shipment.
-pub const SHIPMENT_PAUSE_MAX: Duration = Duration::from_secs(15);
-/// Idle time after which a shipment's files are closed. The log is not compacted until then, so that the receiver can
-/// replicate the entries after the shipment.
-pub const SHIPMENT_IDLE_TIME_MAX: Duration = Duration::from_secs(30);
+/// Time without a request after which the receiver is assumed to have abandoned a segment transfer.
+pub const SEGMENT_TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(15);
+/// Idle time after which a segment transfer's files are closed. The log is not compacted until then, so that the
+/// receiver can replicate the entries after the segment transfer.
+pub const SEGMENT_TRANSFER_IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Delay before a declined shipment is offered again, so that the log can be compacted. The receiver's drive may be
-/// full.
-pub const SHIPMENT_DECLINED_PAUSE: Duration = Duration::from_secs(60);
+/// Delay before a declined segment transfer is offered again, so that the log can be compacted. The receiver's drive
+/// may be full.
+pub const SEGMENT_TRANSFER_DECLINED_PAUSE: Duration = Duration::from_secs(60);
 
-/// Size of a shipment's manifest: its files and the partition's producers.
-pub const SHIPMENT_CONTENTS_MAX_BYTES: u64 = 128 * 1024 * 1024;
+/// Size of a segment transfer's manifest: its files and the partition's producers.
+pub const SEGMENT_TRANSFER_CONTENTS_MAX_BYTES: u64 = 128 * 1024 * 1024;
 
-/// Size of the pieces in which a shipment's files are fetched.
+/// Size of the pieces in which a segment transfer's files are fetched.
 pub const PIECE_BYTES: u32 = 256 * 1024;
 /// Pieces that a download from a near node requests concurrently.
 pub const PIECES_AT_ONCE_MIN: usize = 4;
@@ -294,12 +294,12 @@ pub const PIECES_AT_ONCE_MAX: usize = 32;
 pub const PIECE_ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
 /// Attempts per piece.
 pub const PIECE_TRIES_MAX: u32 = 20;
-pub const SHIPMENT_RETRY_INTERVAL: Duration = Duration::from_millis(250);
+pub const SEGMENT_TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Appends that a throttled follower holds back per group. The leader resends any excess.
 pub const HELD_APPENDS_MAX_BYTES: usize = 4 * 1024 * 1024;
 
-/// How long a received shipment waits for its group to have a leader.
+/// How long a received segment transfer waits for its group to have a leader.
 pub const LEADER_AWAITED_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// Read size for a follower that needs entries older than those in memory.
@@ -426,6 +426,6 @@ const _: () = {
     assert!(PEER_SNAPSHOT_OFFER_MAX_BYTES <= PEER_FRAME_EXTRA_BYTES);
     assert!(PIECES_AT_ONCE_MAX * PIECE_BYTES as usize <= PEER_REPLIES_MAX_BYTES / 2);
     assert!(READ_BUFFER_BYTES < LARGE_FRAME_BYTES);
-    assert!(SHIPMENT_PAUSE_MAX.as_millis() < SHIPMENT_IDLE_TIME_MAX.as_millis());
+    assert!(SEGMENT_TRANSFER_PAUSE_MAX.as_millis() < SEGMENT_TRANSFER_IDLE_TIME_MAX.as_millis());
     assert!(CONNECTION_REQUESTS_IN_FLIGHT_MAX < MESH_QUEUE_MESSAGES_MAX);
 };

@@ -54,7 +54,7 @@ pub fn store_config(config: &Config, core: usize, cores: usize, cache_share: Cac
         read_cache_bytes: config.read_cache_bytes / cores.max(1),
         cache_share,
         open_files_max: config.file_shares().segments / cores.max(1),
-        shipped_files_max: config.file_shares().shipments / cores.max(1),
+        transfer_files_max: config.file_shares().segment_transfers / cores.max(1),
         log_config: log_config_unattached(config),
         flush_bytes: config.segment_flush_bytes,
         unflushed_bytes: config.unwritten_bytes_max_per_core(),

@@ -82,13 +82,13 @@ limits! {
     EarlyMessagesPerGroup,
     /// The membership commands that a core submits together.
     MemberCommands,
-    /// A core's outgoing shipments.
+    /// A core's outgoing segment transfers.
     Shipments,
-    /// A core's incoming shipments.
+    /// A core's incoming segment transfers.
     Deliveries,
-    /// The files that a core's shipments keep open.
+    /// The files that a core's segment transfers keep open.
     ShippedFiles,
-    /// One piece of a shipment.
+    /// One piece of a segment transfer.
     PieceBytes,
     /// The pieces that are requested at once.
     Pieces,

@@ -15,7 +15,7 @@ pub enum Cause {
     Padding,
     /// Flushes, direct appends, and moves between directories.
     Segments,
-    /// Segments that compaction, a shipment or a repair has written.
+    /// Segments that compaction, a segment transfer or a repair has written.
     Rewrites,
     Indexes,
     /// With their annexes.

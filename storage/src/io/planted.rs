@@ -14,7 +14,7 @@ pub enum PlantedBug {
     TrustedLinks,
     /// A replica's stored path is used, even outside `log.dirs`.
     TrustedPaths,
-    /// The sender of a shipment does not check its batches.
+    /// The sender of a segment transfer does not check its batches.
     UncheckedShipments,
     /// Recovery leaves the term below that of the last entry.
     EntriesWithoutTerms,

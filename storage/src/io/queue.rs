@@ -1,5 +1,5 @@
-//! Admits one core's writes to a drive. Background work (flushes, compaction, copies, shipments) shares a window of bytes
-//! in flight, which bounds the queue in front of the writes that producers wait for.
+//! Admits one core's writes to a drive. Background work (flushes, compaction, copies, segment transfers) shares a
+//! window of bytes in flight, which bounds the queue in front of the writes that producers wait for.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};

@@ -56,9 +56,9 @@ mod tests {
             fs::metadata(&path).unwrap().len()
         };
 
-        let shipment = File::open(&path).unwrap();
+        let transfer = File::open(&path).unwrap();
         assert_eq!(len_after(&path), 250);
-        drop(shipment);
+        drop(transfer);
 
         assert!(link_if_longer(&path, &other, 100).unwrap());
         assert_eq!(len_after(&path), 250);

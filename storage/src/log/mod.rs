@@ -46,11 +46,11 @@ mod rewind;
 mod scrub;
 mod segment;
 mod shared;
-mod ship;
 mod state;
 mod tail;
 mod terms;
 pub(crate) mod transactions;
+mod transfer;
 
 pub use self::append::AppendError;
 pub use self::cache_share::CacheShare;
@@ -98,8 +98,6 @@ pub(crate) use self::segment::{
 };
 pub(crate) use self::shared::CoreShared;
 pub use self::shared::{CoreLimits, UpkeepStats};
-pub use self::ship::{Delivery, FileReceiver, Shipment, ShippedFile};
-pub(crate) use self::ship::{drop_stale_delivery, encode_installed, pack};
 pub(crate) use self::state::{STATE_VERSION, STATE_VERSION_LEAST, WITH_CHECKSUMS};
 use self::tail::Tail;
 pub use self::terms::TermStart;
@@ -108,6 +106,8 @@ pub use self::transactions::AbortedTransaction;
 use self::transactions::Transactions;
 pub use self::transactions::control::Control;
 pub use self::transactions::lookup::{ReadStart, aborted_transactions};
+pub use self::transfer::{Delivery, FileReceiver, SegmentTransfer, TransferFile};
+pub(crate) use self::transfer::{drop_stale_delivery, encode_installed, pack};
 
 /// A log shared by the partition, the flusher and the readers of its core. Never hold a borrow across an `.await`.
 pub type LogRef = Rc<RefCell<PartitionLog>>;
@@ -161,9 +161,9 @@ pub struct PartitionLog {
     pub(crate) direct: Direct,
     pub(crate) unlogged: Unlogged,
     compaction: compact::CompactionState,
-    /// Each shipment in progress holds a clone.
-    shipped: Rc<()>,
-    delivered: ship::Delivered,
+    /// Each segment transfer in progress holds a clone.
+    outgoing_transfers: Rc<()>,
+    delivered: transfer::Delivered,
     bookmarks: RefCell<read::bookmarks::Bookmarks>,
     pub(crate) damage: damage::Damage,
     rewinding: rewind::Rewinding,
@@ -219,8 +219,8 @@ impl PartitionLog {
             direct: Direct::default(),
             unlogged: Unlogged::default(),
             compaction: compact::CompactionState::default(),
-            shipped: Rc::default(),
-            delivered: ship::Delivered::default(),
+            outgoing_transfers: Rc::default(),
+            delivered: transfer::Delivered::default(),
             bookmarks: RefCell::default(),
             damage: damage::Damage::default(),
             rewinding: rewind::Rewinding::default(),

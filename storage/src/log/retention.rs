@@ -173,7 +173,7 @@ impl PartitionLog {
     }
 
     fn has_too_many_held_entries(&self) -> bool {
-        (self.has_too_many_log_start_entries() || self.has_too_many_remote_entries()) && !self.is_being_shipped()
+        (self.has_too_many_log_start_entries() || self.has_too_many_remote_entries()) && !self.is_being_transferred()
     }
 
     /// Only a list with pages is sure to fit the snapshot that takes the place of its entries.
@@ -197,7 +197,7 @@ impl PartitionLog {
         is_active && self.has_too_many_held_entries() && self.may_seal() && !self.shared.is_disk_full()
     }
 
-    /// Drops the Raft entries of all sealed segments. A replica that lacks them gets the segments as a shipment.
+    /// Drops the Raft entries of all sealed segments. A replica that lacks them needs a segment transfer.
     fn limit_held_entries(&mut self) {
         if self.has_too_many_held_entries() {
             let active = self.segments.back().filter(|last| last.active.is_some());

@@ -24,8 +24,8 @@ use crate::types::{GroupId, RaftIndex};
 pub struct CoreLimits {
     /// The limit on open files.
     pub open_files_max: usize,
-    /// The further files that shipments may keep open.
-    pub shipped_files_max: usize,
+    /// The further files that segment transfers may keep open.
+    pub transfer_files_max: usize,
     /// A log is flushed once it has this many committed, unflushed bytes.
     pub flush_bytes: usize,
     /// Memory for the entries that are not in segments yet.
@@ -46,7 +46,7 @@ impl Default for CoreLimits {
     fn default() -> Self {
         Self {
             open_files_max: 4096,
-            shipped_files_max: 1024,
+            transfer_files_max: 1024,
             flush_bytes: 1 << 20,
             unflushed_bytes: 64 << 20,
             replay_bytes: 32 << 20,
@@ -63,7 +63,7 @@ impl CoreLimits {
     pub fn test_min() -> Self {
         Self {
             open_files_max: 4,
-            shipped_files_max: 1024,
+            transfer_files_max: 1024,
             flush_bytes: 16 << 10,
             unflushed_bytes: 4 << 20,
             replay_bytes: 16 << 10,
@@ -90,8 +90,8 @@ pub(crate) struct CoreShared {
     pub(crate) limits: CoreLimits,
     cache_share: CacheShare,
     pub(crate) files: FileCache,
-    /// Each file that a shipment keeps open holds a clone.
-    pub(crate) shipped_files: Rc<()>,
+    /// Each file that a segment transfer keeps open holds a clone.
+    pub(crate) transfer_files: Rc<()>,
     pub(crate) indexes: IndexCache,
     pub(crate) windows: ReadCache,
     pub(crate) memory: MemoryUse,
@@ -161,7 +161,7 @@ impl CoreShared {
     pub(crate) fn new(disk: Rc<dyn Disk>, limits: CoreLimits, cache_share: CacheShare) -> Rc<Self> {
         Rc::new(Self {
             files: FileCache::new(limits.open_files_max),
-            shipped_files: Rc::default(),
+            transfer_files: Rc::default(),
             indexes: IndexCache::new(limits.index_cache_bytes),
             windows: ReadCache::new(limits.read_cache_bytes, cache_share.clone()),
             limits,

@@ -6,7 +6,7 @@ use std::cell::Cell;
 use super::unlogged::LARGE_RUN_BYTES;
 use super::{Inner, Store};
 use crate::error::StorageError;
-use crate::log::{DirectAppends, LogRef, PartitionLog, Shipment, pack, write_direct};
+use crate::log::{DirectAppends, LogRef, PartitionLog, SegmentTransfer, pack, write_direct};
 
 /// On any drive, entries gather once their log has this many times the minimum of a direct append in flight.
 const GATHER_FACTOR_MAX: usize = 2;
@@ -78,21 +78,24 @@ impl Inner {
         is_allowed && is_covered_soon && is_intact && log.takes_direct_appends()
     }
 
-    /// A shipment seals the active segment at the commit index, which cuts off uncommitted direct appends. Their commit
-    /// may need the shipment's receiver, so a checkpoint takes them over.
-    pub(super) async fn pack_without_direct_appends(&self, log: &LogRef) -> Result<Option<Shipment>, StorageError> {
+    /// A segment transfer seals the active segment at the commit index, which cuts off uncommitted direct appends.
+    /// Their commit may need the segment transfer's receiver, so a checkpoint takes them over.
+    pub(super) async fn pack_without_direct_appends(
+        &self,
+        log: &LogRef,
+    ) -> Result<Option<SegmentTransfer>, StorageError> {
         let _pause = log.borrow_mut().pause_direct_appends();
         if !log.borrow().may_seal() {
-            // Most entries are committed meanwhile, or covered by another shipment's checkpoint.
+            // Most entries are committed meanwhile, or covered by another segment transfer's checkpoint.
             self.wait_durable(self.wal.last_appended()).await?;
             drop(self.checkpointing.pass().await);
         }
 
-        let shipment = pack(log).await?;
+        let transfer = pack(log).await?;
         let is_blocked =
             |log: &PartitionLog| !log.disk_state.removed && log.direct.awaits_checkpoint() && !log.may_seal();
-        if shipment.is_some() || !is_blocked(&log.borrow()) {
-            return Ok(shipment);
+        if transfer.is_some() || !is_blocked(&log.borrow()) {
+            return Ok(transfer);
         }
         // The caller takes an error for one of this log, but a failed checkpoint concerns the whole store.
         let note =

@@ -387,7 +387,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Replaces the log with a shipment, unless the checkpoint is past it.
+    /// Replaces the log with a segment transfer, unless the checkpoint is past it.
     fn install(&mut self, group: GroupId, state: Bytes) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
         let decoded = PartitionLog::decode_versioned(state, &self.log_config, &self.shared);

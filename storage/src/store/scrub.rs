@@ -16,7 +16,7 @@ use crate::log::{LogRef, Pace, drop_stale_delivery, scrub};
 use crate::types::GroupId;
 
 const TICK: Duration = Duration::from_secs(1);
-/// The ticks between two searches for the files of interrupted shipments.
+/// The ticks between two searches for the files of interrupted segment transfers.
 const TICKS_PER_SWEEP: u64 = 60;
 /// The logs are counted again after one tick for each so many.
 const LOGS_PER_TICK: usize = 200;

@@ -35,7 +35,7 @@ pub enum WalRecord {
     Snapshot { group: GroupId, index: RaftIndex, members: Bytes, descriptor: Bytes },
     /// The group's membership from entry `from` on, in Raft's encoding.
     Members { group: GroupId, from: RaftIndex, members: Bytes },
-    /// A shipment replaced the log. `state` is a version and the log's state, in the checkpoint's encoding.
+    /// A segment transfer replaced the log. `state` is a version and the log's state, in the checkpoint's encoding.
     Installed { group: GroupId, state: Bytes },
     /// This replica starts an incarnation of its group: `entry` is appended, and is committed with all entries before
     /// it.

@@ -17,7 +17,7 @@ use super::seen::Count;
 
 /// The rounds in which the clients keep working.
 const WORK_ROUNDS: usize = 120;
-/// The limit for each later phase. It exceeds the longest pause of repairs and shipments.
+/// The limit for each later phase. It exceeds the longest pause of repairs and segment transfers.
 const ROUNDS_MAX: usize = 2000;
 /// The rounds after which an operator looks at a cluster that has not healed.
 const OPERATOR_ROUNDS: usize = 100;

@@ -8,7 +8,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use thalweg_raft::MessageLimits;
 use thalweg_raft_types::GroupId;
 use thalweg_replica::replication::Request;
-use thalweg_replica::replication::shipments::PieceRequest;
+use thalweg_replica::replication::segment_transfers::PieceRequest;
 
 use crate::peer::frame::tests::{append, batch};
 use crate::peer::frame::{self, Frame, HEAD_BYTES, Head, Kind};
@@ -54,7 +54,7 @@ fn read(bytes: &[u8]) -> Option<Frame> {
 fn damaged_frames_are_refused_and_what_is_whole_is_understood() {
     let mut random = StdRng::seed_from_u64(SEED);
     let messages = [(GroupId(5), append(2, &[batch(10), batch(2000)])), (GroupId(6), append(9, &[Bytes::new()]))];
-    let piece = PieceRequest { group: GroupId(1), shipment: 1, file: "a".into(), position: 1, length: 1 };
+    let piece = PieceRequest { group: GroupId(1), transfer: 1, file: "a".into(), position: 1, length: 1 };
     let frames = [
         frame::raft(&messages).concat(),
         frame::raft(&[(GroupId(6), append(9, &[]))]).concat(),

@@ -5,7 +5,7 @@ use thalweg_model::limits::PEER_ANSWER_MAX_BYTES;
 use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_replica::replication::Request;
 use thalweg_replica::replication::repair::RangeRequest;
-use thalweg_replica::replication::shipments::PieceRequest;
+use thalweg_replica::replication::segment_transfers::PieceRequest;
 
 use super::frame::FrameError;
 
@@ -33,7 +33,7 @@ pub enum PeerRequest {
     Question(Bytes),
     /// A complete Kafka request: a Produce with records that the sending node generated.
     Kafka(Bytes),
-    /// Get a piece of a shipment's file, of at most [`PIECE_MAX_BYTES`], or a range of a log.
+    /// Get a piece of a segment transfer's file, of at most [`PIECE_MAX_BYTES`], or a range of a log.
     Replica(Request),
 }
 
@@ -82,7 +82,7 @@ impl PeerRequest {
 fn encode_piece(piece: &PieceRequest) -> Bytes {
     let mut out = BytesMut::with_capacity(PIECE_HEAD_BYTES + piece.file.len());
     out.put_u64_le(piece.group.0);
-    out.put_u64_le(piece.shipment);
+    out.put_u64_le(piece.transfer);
     out.put_u64_le(piece.position);
     out.put_u32_le(piece.length);
     out.put_slice(piece.file.as_bytes());
@@ -93,14 +93,14 @@ fn decode_piece(mut body: Bytes) -> Result<PieceRequest, FrameError> {
     if body.len() <= PIECE_HEAD_BYTES || body.len() > PIECE_HEAD_BYTES + FILE_NAME_MAX_BYTES {
         return Err(FrameError::Body("the file name in a piece request is missing or too long"));
     }
-    let (group, shipment) = (GroupId(body.get_u64_le()), body.get_u64_le());
+    let (group, transfer) = (GroupId(body.get_u64_le()), body.get_u64_le());
     let (position, length) = (body.get_u64_le(), body.get_u32_le());
     if length > PIECE_MAX_BYTES {
         return Err(FrameError::Body("the requested piece is too large"));
     }
     let file = std::str::from_utf8(&body).ok().filter(|name| is_plain(name));
     let file = file.ok_or(FrameError::Body("invalid file name in a piece request"))?.to_owned();
-    Ok(PieceRequest { group, shipment, file, position, length })
+    Ok(PieceRequest { group, transfer, file, position, length })
 }
 
 fn encode_range(request: &RangeRequest) -> Bytes {
@@ -159,7 +159,7 @@ mod tests {
     fn piece(file: &str, length: u32) -> PeerRequest {
         PeerRequest::Replica(Request::Piece(PieceRequest {
             group: GroupId(7),
-            shipment: 9,
+            transfer: 9,
             file: file.to_owned(),
             position: 4096,
             length,

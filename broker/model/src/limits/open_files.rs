@@ -63,7 +63,7 @@ pub struct FileShares {
     pub fixed: usize,
     /// The cores' caches of open segment files.
     pub segments: usize,
-    pub shipments: usize,
+    pub segment_transfers: usize,
     /// Files outside the caches: checkpoints, compaction, and evicted files with I/O in flight.
     pub storage_work: usize,
     /// Kept free for lanes, which are never refused.
@@ -100,7 +100,7 @@ impl FileShares {
             limit,
             fixed,
             segments: (rest / 6).min(segments_max),
-            shipments: rest / 64,
+            segment_transfers: rest / 64,
             storage_work: rest / 16,
             lanes: part(needs.has_peers, 16, usize::MAX),
             peer_handshakes: part(needs.has_peers, 32, PEER_HANDSHAKES_MAX.max(needs.cores * HANDSHAKES_PER_CORE)),
@@ -127,7 +127,7 @@ impl FileShares {
         [
             ("fixed", self.fixed),
             ("segments", self.segments),
-            ("shipments", self.shipments),
+            ("shipments", self.segment_transfers),
             ("storage_work", self.storage_work),
             ("lanes", self.lanes),
             ("peer_handshakes", self.peer_handshakes),

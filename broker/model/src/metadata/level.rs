@@ -26,7 +26,7 @@ impl ClusterLevel {
     /// - incarnations in Raft messages, log descriptors and the write-ahead log;
     /// - log start entries, and producers in Raft snapshots;
     /// - the repair of damaged ranges, and the flag by which a follower reports damage;
-    /// - version 4 of the checkpoint, and version 2 of a shipment's contents.
+    /// - version 4 of the checkpoint, and version 2 of a segment transfer's contents.
     ///
     /// It also adds receipts for write caching (ADR 0034), unconfirmed references (ADR 0025), the connections of
     /// services (ADR 0037), links (ADR 0041), the remote store (ADR 0042), and encrypted secrets (ADR 0044).

@@ -64,7 +64,7 @@ impl Partition {
         self.replication.ingest.appended_bytes
     }
 
-    /// Counts bytes that the leader has appended while this replica downloads a shipment.
+    /// Counts bytes that the leader has appended while this replica downloads a segment transfer.
     pub(crate) const fn note_leaders_ingest(&mut self, bytes: u64) {
         self.replication.ingest.earn(bytes);
     }

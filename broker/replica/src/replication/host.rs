@@ -22,7 +22,7 @@ use uuid::Uuid;
 use super::ReplicaSet;
 use super::recovery::Holding;
 use super::repair::RangeRequest;
-use super::shipments::PieceRequest;
+use super::segment_transfers::PieceRequest;
 use crate::partition::Host;
 
 /// A handle to a broker's core, or to a core of the simulation.
@@ -150,7 +150,7 @@ impl Request {
         }
         match self {
             Self::Piece(piece) if piece.group == GroupId::CONTROLLER => host.read_controller_snapshot(&piece),
-            Self::Piece(piece) => super::shipments::read_piece(host, asker, piece).await,
+            Self::Piece(piece) => super::segment_transfers::read_piece(host, asker, piece).await,
             Self::Range(range) => super::repair::read_range(host, range).await,
         }
     }

@@ -46,7 +46,7 @@ pub fn peer_changed(host: &impl ReplicaHost, node: NodeId, is_up: bool) {
         replicas.raft.borrow_mut().node_up(raft_id(node));
     } else {
         replicas.raft.borrow_mut().node_down(raft_id(node));
-        replicas.shipments.forget_node(node);
+        replicas.segment_transfers.forget_node(node);
         replicas.partitions.borrow().values().for_each(|partition| partition.borrow_mut().forget_follower(node));
     }
     replicas.turn.raise();

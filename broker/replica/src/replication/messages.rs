@@ -6,7 +6,7 @@ use thalweg_model::limits::{EARLY_MESSAGE_MAX_BYTES, EARLY_MESSAGES_MAX};
 use thalweg_raft::{PeerMessage, PeerMessageKind, RaftError};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, Limit, RaftIndex};
 
-use super::{ReplicaHost, forgetting, in_sync, lifecycle, shipments, snapshots};
+use super::{ReplicaHost, forgetting, in_sync, lifecycle, segment_transfers, snapshots};
 
 /// Messages for Raft groups that this core is about to create. Vote requests can arrive shortly before the image.
 #[derive(Default)]
@@ -83,7 +83,7 @@ pub fn admit(
         return Ok(None);
     }
     match snapshots::offer_in(group, &message)? {
-        Some(snapshots::Offer::Shipment(offer)) => Ok(shipments::receive(host, group, offer, message)),
+        Some(snapshots::Offer::SegmentTransfer(offer)) => Ok(segment_transfers::receive(host, group, offer, message)),
         _ => Ok(Some(message)),
     }
 }

@@ -1,4 +1,4 @@
-//! The life of a core's replicas: Raft's input and output, reconciliation, repair, shipments and recovery.
+//! The life of a core's replicas: Raft's input and output, reconciliation, repair, segment transfers and recovery.
 //!
 //! This module knows no core of the reactor. The broker and the simulation both run it, each as a [`ReplicaHost`].
 //! Decisions are sans-IO structs and functions, which take the time as an argument. The async functions beside them
@@ -12,7 +12,7 @@
 //! | `screening` | `judge`: which replicas belong to a lost line of the metadata | `screen` |
 //! | `members` | `steps`: the next membership change | `members` |
 //! | `repair` | `schedule` and `search`: which replica to repair, and which peer to ask | `repair` |
-//! | `shipments` | `outgoing`: which shipments to pack, offer and discard | `send` and `receive` |
+//! | `segment_transfers` | `outgoing`: which segment transfers to pack, offer and discard | `send` and `receive` |
 //! | `migration` | `plan` and `migrator`: which replica moves to another core, and in which steps | the host |
 //! | `slow_drives` | `gauge`, `watch` and `heir`: which leaderships leave a slow node | `slow_drives` |
 //! | `recovery` | `choice` and `restore`: which replica to keep, and where to rebuild the others | `recovery` |
@@ -42,8 +42,8 @@ pub mod remote;
 pub mod repair;
 pub mod rewind;
 pub mod screening;
+pub mod segment_transfers;
 pub mod served_end;
-pub mod shipments;
 pub mod slow_drives;
 pub mod snapshots;
 
@@ -89,7 +89,7 @@ pub struct ReplicaSet {
     member_work: members::MemberWork,
     log_start_pause: log_start::Pause,
     repairs: RefCell<repair::Schedule>,
-    shipments: shipments::Shipments,
+    segment_transfers: segment_transfers::SegmentTransfers,
     rewinds: rewind::Rewinds,
     screening: screening::Screening,
     unrecorded_forks: recovery::fork::UnrecordedForks,
@@ -119,7 +119,7 @@ impl ReplicaSet {
             member_work: members::MemberWork::default(),
             log_start_pause: log_start::Pause::default(),
             repairs: RefCell::default(),
-            shipments: shipments::Shipments::default(),
+            segment_transfers: segment_transfers::SegmentTransfers::default(),
             rewinds: rewind::Rewinds::default(),
             screening: screening::Screening::default(),
             unrecorded_forks: recovery::fork::UnrecordedForks::default(),
@@ -222,5 +222,5 @@ pub async fn tick(host: &impl ReplicaHost) {
     })
     .await;
 
-    shipments::drop_unneeded(host);
+    segment_transfers::drop_unneeded(host);
 }

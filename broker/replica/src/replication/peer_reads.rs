@@ -1,4 +1,5 @@
-//! The memory of a core's reads for other replicas: entries for followers, pieces of shipments, and ranges for repairs.
+//! The memory of a core's reads for other replicas: entries for followers, pieces of segment transfers, and ranges for
+//! repairs.
 //!
 //! A read reserves its memory first, and keeps it while it waits for a rate limit. Each rate limit therefore has its own
 //! part, so that a throttled move holds up no other follower.

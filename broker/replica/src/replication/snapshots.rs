@@ -3,7 +3,7 @@
 //!
 //! If retention or DeleteRecords removed all earlier records, the offer holds the state that those records left: the
 //! producers and their open transactions, and the list of remote segments. If earlier records remain, as after compaction, the offer names a
-//! [shipment](super::shipments), whose table of contents holds that state.
+//! [segment transfer](super::segment_transfers), whose table of contents holds that state.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_model::limits::{PEER_SNAPSHOT_OFFER_MAX_BYTES, SNAPSHOT_ANSWER_TIME_MAX};
@@ -12,7 +12,7 @@ use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, RaftError, node_id};
 use thalweg_raft_types::{GroupId, RaftIndex};
 use thalweg_storage::log::{LogPoint, ProducerState, RemoteList};
 
-use super::{ReplicaHost, shipments};
+use super::{ReplicaHost, segment_transfers};
 use crate::errors::fatal;
 
 /// The payload of a partition's Raft snapshot. Format: `docs/internals/formats/peer-message.md`.
@@ -22,19 +22,19 @@ pub enum Offer {
     Empty { next_offset: KafkaOffset, producers: ProducerState },
     /// The records from `log_start` to `next_offset` are in the remote store.
     Remote { next_offset: KafkaOffset, log_start: KafkaOffset, list: RemoteList, producers: ProducerState },
-    /// A shipment holds the records up to the snapshot.
-    Shipment(ShipmentOffer),
+    /// A segment transfer holds the records up to the snapshot.
+    SegmentTransfer(TransferOffer),
 }
 
-/// The id of a shipment, and the size of its table of contents.
+/// The id of a segment transfer, and the size of its table of contents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ShipmentOffer {
+pub struct TransferOffer {
     pub id: u64,
     pub contents_bytes: u64,
 }
 
 const EMPTY: u8 = 1;
-const SHIPMENT: u8 = 2;
+const SEGMENT_TRANSFER: u8 = 2;
 const EMPTY_WITH_PRODUCERS: u8 = 3;
 const REMOTE: u8 = 4;
 
@@ -58,8 +58,8 @@ impl Offer {
                 out.put_slice(&list.encode());
                 out.put_slice(&producers.to_bytes());
             }
-            Self::Shipment(ShipmentOffer { id, contents_bytes }) => {
-                out.put_u8(SHIPMENT);
+            Self::SegmentTransfer(TransferOffer { id, contents_bytes }) => {
+                out.put_u8(SEGMENT_TRANSFER);
                 out.put_u64_le(*id);
                 out.put_u64_le(*contents_bytes);
             }
@@ -83,7 +83,9 @@ impl Offer {
                 let producers = ProducerState::from_bytes_before(data.slice_ref(rest), next_offset).ok()?;
                 Some(Self::Remote { next_offset, log_start, list, producers })
             }
-            (SHIPMENT, 8) => Some(Self::Shipment(ShipmentOffer { id: number, contents_bytes: data.get_u64_le() })),
+            (SEGMENT_TRANSFER, 8) => {
+                Some(Self::SegmentTransfer(TransferOffer { id: number, contents_bytes: data.get_u64_le() }))
+            }
             _ => None,
         }
     }
@@ -104,7 +106,7 @@ pub(super) fn offer_to(host: &impl ReplicaHost, group: GroupId, follower: u64) {
         return host.offer_controller_snapshot(follower);
     }
     let Some(log) = host.store().log(group) else { return };
-    let Some((start, members)) = log.borrow().snapshot_point() else { return shipments::offer(host, group) };
+    let Some((start, members)) = log.borrow().snapshot_point() else { return segment_transfers::offer(host, group) };
     host.replicas().raft.borrow_mut().compact(group, start.index);
     let producers = log.borrow().producers_at(start);
     let next_offset = start.next_offset;
@@ -117,8 +119,9 @@ pub(super) fn offer_to(host: &impl ReplicaHost, group: GroupId, follower: u64) {
         tracing::info!(%group, node, index = %start.index, offset = %start.next_offset,
             "a follower needs deleted entries; its log will restart at the leader's log start");
     } else {
-        // The producers exceed a message, or Raft's log starts later than the segments because they were shipped here.
-        shipments::offer(host, group);
+        // The producers exceed a message, or Raft's log starts later than the segments because they were transferred
+        // here.
+        segment_transfers::offer(host, group);
     }
 }
 
@@ -148,7 +151,9 @@ pub(super) fn await_response(host: &impl ReplicaHost, group: GroupId, follower: 
         let (host, replicas) = (&task_host, task_host.replicas());
         loop {
             host.sleep(SNAPSHOT_ANSWER_TIME_MAX).await;
-            if !node_id(follower).is_some_and(|node| replicas.shipments.is_downloading(group, node, host.instant())) {
+            if !node_id(follower)
+                .is_some_and(|node| replicas.segment_transfers.is_downloading(group, node, host.instant()))
+            {
                 break;
             }
         }
@@ -158,8 +163,8 @@ pub(super) fn await_response(host: &impl ReplicaHost, group: GroupId, follower: 
     });
 }
 
-/// Replaces this replica's log with the shipment, or with an empty log at the leader's start. The WAL record shares one
-/// write with the entries that follow.
+/// Replaces this replica's log with the segment transfer, or with an empty log at the leader's start. The WAL record
+/// shares one write with the entries that follow.
 pub(super) fn install(host: &impl ReplicaHost, group: GroupId, snapshot: &GroupSnapshot) {
     let members = snapshot.membership.encode();
     let offer = if group == GroupId::CONTROLLER {
@@ -178,8 +183,8 @@ pub(super) fn install(host: &impl ReplicaHost, group: GroupId, snapshot: &GroupS
         Some(Offer::Remote { next_offset, log_start, list, producers }) => {
             restart(next_offset, producers, Some((list, log_start)))
         }
-        Some(Offer::Shipment(_)) => {
-            let Some(delivery) = host.replicas().shipments.take_delivery(group) else {
+        Some(Offer::SegmentTransfer(_)) => {
+            let Some(delivery) = host.replicas().segment_transfers.take_delivery(group) else {
                 fatal(&format!("group {group} cannot install a shipment that it has not received"));
             };
             tracing::info!(%group, index = %snapshot.index, offset = %delivery.end().next_offset, "installing shipped segments; replication continues after them");
@@ -209,10 +214,10 @@ mod tests {
 
     #[test]
     fn offers_decode_as_they_were_encoded() {
-        let shipment = Offer::Shipment(ShipmentOffer { id: u64::MAX, contents_bytes: 300 });
+        let transfer = Offer::SegmentTransfer(TransferOffer { id: u64::MAX, contents_bytes: 300 });
         let empty = Offer::Empty { next_offset: KafkaOffset(77), producers: ProducerState::default() };
         assert_eq!(empty.encode(), b"\x01\x4d\0\0\0\0\0\0\0".as_slice());
-        for offer in [empty, shipment] {
+        for offer in [empty, transfer] {
             assert_eq!(Offer::decode(offer.encode()), Some(offer));
         }
         assert_eq!(Offer::decode(with_producers(6)).map(|offer| offer.encode()), Some(with_producers(6)));

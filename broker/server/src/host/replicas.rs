@@ -24,7 +24,7 @@ use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleCha
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_replica::partition::{Host, Proof};
 use thalweg_replica::replication::recovery::Holding;
-use thalweg_replica::replication::shipments::PieceRequest;
+use thalweg_replica::replication::segment_transfers::PieceRequest;
 use thalweg_replica::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::LogDescriptor;

@@ -1,6 +1,6 @@
 //! Rate limits for lagging replicas, which leave drive and network bandwidth for clients.
 //!
-//! `thalweg.recovery.bytes.per.second` applies to the sender and, for shipments, also to the receiver. Kafka's
+//! `thalweg.recovery.bytes.per.second` applies to the sender and, for segment transfers, also to the receiver. Kafka's
 //! reassignment throttles also apply to the replicas that a topic lists: `leader.replication.throttled.rate` and
 //! `follower.replication.throttled.rate`. A follower enforces the latter by deferring appends whose entries are already
 //! committed. In-sync replicas are not throttled.
@@ -33,7 +33,7 @@ impl Core {
         pause(wait).await;
     }
 
-    /// Waits until `bytes` of a shipment may be requested.
+    /// Waits until `bytes` of a segment transfer may be requested.
     pub(crate) async fn pace_taking(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
         let beyond_ingest = self.with_partition(group, |partition| partition.beyond_ingest(bytes));

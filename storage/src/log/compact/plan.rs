@@ -9,7 +9,7 @@ use thalweg_protocol::KafkaOffset;
 use crate::log::{PartitionLog, Segment};
 use crate::time::Moment;
 
-/// Outlasts the pause between a failed shipment and the next one.
+/// Outlasts the pause between a failed segment transfer and the next one.
 const INTERRUPTION: Duration = Duration::from_secs(20);
 
 /// The part of a log that may be compacted.
@@ -25,12 +25,12 @@ pub(crate) struct Cleanable {
 }
 
 impl PartitionLog {
-    /// Returns `None` if nothing can be compacted. That includes a log that is being shipped, because the receiver
-    /// needs the Raft entries after the shipment.
+    /// Returns `None` if nothing can be compacted. That includes a log that is being transferred, because the receiver
+    /// needs the Raft entries after the segment transfer.
     pub(crate) fn cleanable(&self, now: Moment) -> Option<Cleanable> {
         let is_held = self.transient.is_held_until.is_some_and(|until| now.instant < until);
         let is_interrupted = self.compaction.interrupted_until.is_some_and(|until| now.instant < until);
-        if is_held || is_interrupted || self.is_being_shipped() {
+        if is_held || is_interrupted || self.is_being_transferred() {
             return None;
         }
         self.cleanable_when_released(now)
@@ -41,7 +41,7 @@ impl PartitionLog {
         self.compaction.interrupted_until = Some(self.shared.instant() + INTERRUPTION);
     }
 
-    /// As if no upload or shipment kept the cleaner away.
+    /// As if no upload or segment transfer kept the cleaner away.
     fn cleanable_when_released(&self, now: Moment) -> Option<Cleanable> {
         if !self.config.compact_enabled || self.disk_state.removed || self.is_rewinding() || self.must_download() {
             return None;
@@ -128,8 +128,8 @@ impl PartitionLog {
         sealed.map_or(KafkaOffset::ZERO, |segment| segment.content.next_offset).max(self.compacted_up_to())
     }
 
-    /// Whether the log is not compacted, and was not under an earlier policy. A shipment or a repair also rewrites
-    /// segments, so their generation does not tell.
+    /// Whether the log is not compacted, and was not under an earlier policy. A segment transfer or a repair also
+    /// rewrites segments, so their generation does not tell.
     fn is_plain(&self) -> bool {
         let is_compacted = |it: &Segment| it.rewritten.cleaned || it.rewritten.purged_up_to > KafkaOffset::ZERO;
         let was_compacted = self.compaction.reach > KafkaOffset::ZERO || self.segments.iter().any(is_compacted);

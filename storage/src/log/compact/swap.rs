@@ -36,7 +36,7 @@ pub(crate) struct CompactionState {
     /// Counts the replacements.
     swaps: u64,
     pub(super) passes: u64,
-    /// Set when a shipment has lost a file. No pass begins before this time, and the next one clears it.
+    /// Set when a segment transfer has lost a file. No pass begins before this time, and the next one clears it.
     pub(super) interrupted_until: Option<Instant>,
 }
 
@@ -133,7 +133,7 @@ impl PartitionLog {
     }
 
     /// Moves Raft's first index past `last`, because rewritten batches are not Raft's entries. A replica that lacks
-    /// them needs a shipment. They are evicted too, so that memory serves the same records as the segments.
+    /// them needs a segment transfer. They are evicted too, so that memory serves the same records as the segments.
     pub(in crate::log) fn forget_entries_before(&mut self, last: crate::types::RaftIndex, next_offset: KafkaOffset) {
         if last > self.compacted.index {
             let term = self.term_at(last).unwrap_or(Term::ZERO);

@@ -48,7 +48,7 @@ pub(crate) type ReferencedSegments = BTreeMap<KafkaOffset, RaftIndex>;
 #[derive(Default)]
 pub(crate) struct Direct {
     pub(crate) allowed: DirectAppends,
-    /// Alive while a shipment is about to seal the active segment.
+    /// Alive while a segment transfer is about to seal the active segment.
     pause: Weak<()>,
     /// A segment, and the length up to which space was allocated for its file.
     allocated: (KafkaOffset, u64),

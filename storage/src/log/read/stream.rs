@@ -1,4 +1,4 @@
-//! Verifies a segment's bytes while a copy or a shipment reads them, without I/O of its own.
+//! Verifies a segment's bytes while a copy or a segment transfer reads them, without I/O of its own.
 
 use std::collections::BTreeMap;
 

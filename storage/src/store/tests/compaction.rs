@@ -7,7 +7,7 @@ use crate::log::{FlushMode, flush};
 mod crash;
 pub(super) mod history;
 mod script;
-mod shipping;
+mod transfers;
 
 use history::History;
 

@@ -11,8 +11,8 @@ use crate::log::{FileKind, RepairAnswer, RepairRequest, Repaired, file_path, rea
 mod compacted;
 mod drives;
 mod ranges;
-mod shipments;
 mod sweep;
+mod transfers;
 
 const GROUP: GroupId = GroupId(1);
 const PIECE_BYTES: usize = 3000;

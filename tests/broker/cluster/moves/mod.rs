@@ -6,4 +6,4 @@ pub mod maintenance;
 mod migration;
 pub(super) mod reassign;
 pub(super) mod recovery;
-mod shipments;
+mod segment_transfers;

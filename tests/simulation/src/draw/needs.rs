@@ -86,7 +86,7 @@ impl Fault {
             Self::UnstagedOwners => usual.opening(openings::migration_without_room),
             Self::Storage(PlantedBug::UncheckedHeaders) => usual.opening(openings::corrupt_header),
             Self::Storage(PlantedBug::UncheckedIndexes) => usual.opening(openings::corrupt_index),
-            Self::Storage(PlantedBug::UncheckedShipments) => usual.opening(openings::corrupt_shipment),
+            Self::Storage(PlantedBug::UncheckedShipments) => usual.opening(openings::corrupt_transfer),
             Self::Storage(PlantedBug::ConfirmedReferences) => {
                 usual.without(Feature::Transactions).opening(openings::torn_direct_appends)
             }

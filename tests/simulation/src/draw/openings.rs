@@ -236,7 +236,7 @@ pub(super) fn corrupt_index(run: &mut Run) -> Verdict {
     Ok(())
 }
 
-pub(super) fn corrupt_shipment(run: &mut Run) -> Verdict {
+pub(super) fn corrupt_transfer(run: &mut Run) -> Verdict {
     let subject = Subject::written(run, Cleanup::Compaction)?;
     clean_up_everywhere(run)?;
     run.corrupt_first(subject.leader(run), subject.group, "log", TIMESTAMP);

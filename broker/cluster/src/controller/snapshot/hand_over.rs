@@ -7,7 +7,7 @@ use thalweg_protocol::KafkaOffset;
 use thalweg_raft::{GroupSnapshot, PeerMessage, RaftError, node_id};
 use thalweg_raft_types::RaftIndex;
 use thalweg_replica::errors::fatal;
-use thalweg_replica::replication::snapshots::{self, Offer, ShipmentOffer};
+use thalweg_replica::replication::snapshots::{self, Offer, TransferOffer};
 use thalweg_replica::replication::{Unanswered, forgetting};
 use thalweg_storage::StorageError;
 
@@ -69,7 +69,7 @@ async fn offer_image(host: &impl SnapshotHost, controller: &Controller, node: i3
         snapshots::offer(host, GROUP, point, members, bytes)
     } else {
         let id = host.unique_id();
-        let offer = Offer::Shipment(ShipmentOffer { id, contents_bytes: size_bytes as u64 });
+        let offer = Offer::SegmentTransfer(TransferOffer { id, contents_bytes: size_bytes as u64 });
         let is_offered = snapshots::offer(host, GROUP, point, members, offer.encode());
         if is_offered {
             pieces::hold(host, controller, id, bytes);
@@ -110,7 +110,7 @@ async fn take_in(host: &impl SnapshotHost, controller: &Controller, message: Pee
     let Some(files) = host.store().log(GROUP).map(|log| files_beside(host, &log)) else { return Ok(()) };
 
     let mut bytes = offer.data;
-    if let (Some(Offer::Shipment(named)), Some(source)) = (Offer::decode(bytes.clone()), node_id(message.from)) {
+    if let (Some(Offer::SegmentTransfer(named)), Some(source)) = (Offer::decode(bytes.clone()), node_id(message.from)) {
         // The leader repeats its offer until the response arrives. Raft responds with this node's position.
         let status = host.replicas().raft.borrow().status(GROUP);
         if status.is_none_or(|status| status.commit >= offer.index) {

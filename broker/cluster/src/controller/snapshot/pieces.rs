@@ -1,6 +1,6 @@
 //! The transfer of a large snapshot. Raft's offer only names it, and the follower requests it piece by piece.
 //!
-//! The offer and the requests are those of a shipment that consists of its table of contents.
+//! The offer and the requests are those of a segment transfer that consists of its table of contents.
 
 use std::time::{Duration, Instant};
 
@@ -8,13 +8,13 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_model::limits::{
     PEER_ANSWER_TIME_MAX, PEER_SNAPSHOT_OFFER_MAX_BYTES, PIECE_BYTES, PIECE_TRIES_MAX, PIECES_AT_ONCE_MIN,
-    SHIPMENT_IDLE_TIME_MAX, SHIPMENT_RETRY_INTERVAL,
+    SEGMENT_TRANSFER_IDLE_TIME_MAX, SEGMENT_TRANSFER_RETRY_INTERVAL,
 };
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::Limit;
-use thalweg_replica::replication::shipments::{CONTENTS, PieceRequest};
-use thalweg_replica::replication::snapshots::ShipmentOffer;
+use thalweg_replica::replication::segment_transfers::{CONTENTS, PieceRequest};
+use thalweg_replica::replication::snapshots::TransferOffer;
 use thalweg_replica::replication::{Request, Unanswered};
 
 use super::SnapshotHost;
@@ -53,7 +53,7 @@ async fn expire(host: impl SnapshotHost, id: u64) {
         host.sleep(EXPIRY_CHECK_INTERVAL).await;
         match &*controller.offered.borrow() {
             Some(offered) if offered.id != id => return,
-            Some(offered) if host.instant() < offered.last_read + SHIPMENT_IDLE_TIME_MAX => {}
+            Some(offered) if host.instant() < offered.last_read + SEGMENT_TRANSFER_IDLE_TIME_MAX => {}
             _ => break,
         }
     }
@@ -69,7 +69,7 @@ async fn expire(host: impl SnapshotHost, id: u64) {
 pub fn read_piece(host: &impl SnapshotHost, piece: &PieceRequest) -> Result<Bytes, String> {
     let controller = host.metadata_controller().ok_or("this core has no metadata")?;
     let mut offered = controller.offered.borrow_mut();
-    let offered = offered.as_mut().filter(|offered| offered.id == piece.shipment).ok_or("this snapshot has expired")?;
+    let offered = offered.as_mut().filter(|offered| offered.id == piece.transfer).ok_or("this snapshot has expired")?;
     offered.last_read = host.instant();
 
     let start = usize::try_from(piece.position).unwrap_or(usize::MAX);
@@ -84,7 +84,7 @@ pub fn read_piece(host: &impl SnapshotHost, piece: &PieceRequest) -> Result<Byte
 pub(super) async fn download(
     host: &impl SnapshotHost,
     source: NodeId,
-    offer: ShipmentOffer,
+    offer: TransferOffer,
 ) -> Result<Bytes, Unanswered> {
     let size_bytes = offer.contents_bytes;
     tracing::info!(node = source.0, size_bytes, "receiving a snapshot of the cluster's metadata in pieces");
@@ -92,7 +92,7 @@ pub(super) async fn download(
     let piece_bytes = Limit::PieceBytes.of(PIECE_BYTES as usize);
     let requests = (0..size_bytes).step_by(piece_bytes).map(|position| PieceRequest {
         group: GROUP,
-        shipment: offer.id,
+        transfer: offer.id,
         file: CONTENTS.to_owned(),
         position,
         length: (size_bytes - position).min(piece_bytes as u64) as u32,
@@ -119,6 +119,6 @@ async fn request_piece(host: &impl SnapshotHost, source: NodeId, piece: PieceReq
             Err(Unanswered::Busy | Unanswered::Failed(_)) if tries < PIECE_TRIES_MAX && !host.is_node_down(source) => {}
             answer => return answer,
         }
-        host.sleep(SHIPMENT_RETRY_INTERVAL).await;
+        host.sleep(SEGMENT_TRANSFER_RETRY_INTERVAL).await;
     }
 }

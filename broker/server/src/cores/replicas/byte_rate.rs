@@ -6,7 +6,8 @@ use std::time::Duration;
 /// The maximum credit that builds up while the limiter is idle.
 const BURST: Duration = Duration::from_millis(100);
 
-/// The maximum delay that one call adds. It lets a raised rate apply soon, and keeps shipment requests from timing out.
+/// The maximum delay that one call adds. It lets a raised rate apply soon, and keeps segment transfer requests from
+/// timing out.
 const COST_MAX: Duration = Duration::from_secs(10);
 
 /// The time at which the next bytes may be sent.

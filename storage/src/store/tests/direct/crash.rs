@@ -92,7 +92,7 @@ impl Model {
                     running.begin(0, async move { store.execute_move(GROUP, token).await.map(drop).unwrap() });
                 }
             }
-            _ => running.begin(0, async move { store.ship(GROUP).await.map(drop).unwrap() }),
+            _ => running.begin(0, async move { store.pack_transfer(GROUP).await.map(drop).unwrap() }),
         }
         running.begin(self.random.below(20), async {});
     }

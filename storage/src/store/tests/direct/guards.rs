@@ -116,7 +116,7 @@ fn an_unlogged_entry_does_not_overwrite_a_batch_that_is_being_replaced() {
 
 /// Sealing truncates the segment's file.
 #[test]
-fn a_shipment_does_not_cut_off_a_batch_that_recovery_needs() {
+fn a_transfer_does_not_cut_off_a_batch_that_recovery_needs() {
     for (turns, is_replaced) in (0..80).flat_map(|turns| [(turns, false), (turns, true)]) {
         let sim = SimDisk::new(turns);
         let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
@@ -126,7 +126,7 @@ fn a_shipment_does_not_cut_off_a_batch_that_recovery_needs() {
             replace(&running, 2);
         }
         let store = running.store.clone();
-        running.begin(turns, async move { drop(store.ship(GROUP).await.unwrap()) });
+        running.begin(turns, async move { drop(store.pack_transfer(GROUP).await.unwrap()) });
         drop((running, log));
 
         let (mut running, log) = reopen(&sim, direct_config());
@@ -135,14 +135,14 @@ fn a_shipment_does_not_cut_off_a_batch_that_recovery_needs() {
     }
 }
 
-/// With one follower down, the commit waits for the shipment's receiver.
+/// With one follower down, the commit waits for the segment transfer's receiver.
 #[test]
-fn a_shipment_does_not_wait_for_the_commit_of_a_direct_append() {
+fn a_transfer_does_not_wait_for_the_commit_of_a_direct_append() {
     let sim = SimDisk::new(1);
     let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
     assert!(goes_direct(&mut running, &log, LARGE_BYTES));
-    let shipment = running.run(running.store.clone().ship(GROUP)).unwrap().unwrap();
-    assert_eq!(shipment.end.index, RaftIndex(1));
+    let transfer = running.run(running.store.clone().pack_transfer(GROUP)).unwrap().unwrap();
+    assert_eq!(transfer.end.index, RaftIndex(1));
 
     log.borrow_mut().commit(RaftIndex(2));
     running.run(flush(&log, FlushMode::FullBlocks)).unwrap();

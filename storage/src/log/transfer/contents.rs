@@ -1,4 +1,4 @@
-//! A shipment's table of contents. Format: `docs/internals/formats/shipment.md`.
+//! A transfer's table of contents. Format: `docs/internals/formats/segment-transfer.md`.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
@@ -13,16 +13,16 @@ const VERSION_WITH_CHECKSUM: u16 = 2;
 /// Base offset, kind, size.
 const FILE_BYTES: usize = 8 + 1 + 8;
 
-/// One file of a shipment.
+/// One file of a transfer.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ShippedFile {
+pub struct TransferFile {
     pub(super) base_offset: KafkaOffset,
     pub(super) kind: FileKind,
     pub size_bytes: u64,
 }
 
 /// Encodes the file list, then the log's state, which starts with its version.
-pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a ShippedFile>, state: &[u8]) -> Bytes {
+pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a TransferFile>, state: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(6 + files.len() * FILE_BYTES + state.len());
     out.put_u16_le(VERSION_WITH_CHECKSUM);
     out.put_count(files.len());
@@ -35,7 +35,7 @@ pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a Shipp
     append_checksum(out)
 }
 
-pub(super) fn decode_contents(bytes: Bytes) -> Result<(Vec<ShippedFile>, Bytes), CodecError> {
+pub(super) fn decode_contents(bytes: Bytes) -> Result<(Vec<TransferFile>, Bytes), CodecError> {
     let mut reader = match Reader::new(bytes.clone()).u16("shipment version")? {
         VERSION_WITHOUT_CHECKSUM => Reader::new(bytes),
         VERSION_WITH_CHECKSUM => Reader::new(without_checksum(&bytes)?),
@@ -47,14 +47,14 @@ pub(super) fn decode_contents(bytes: Bytes) -> Result<(Vec<ShippedFile>, Bytes),
     Ok((files, reader.rest()))
 }
 
-fn decode_file(reader: &mut Reader) -> Result<ShippedFile, CodecError> {
+fn decode_file(reader: &mut Reader) -> Result<TransferFile, CodecError> {
     let base_offset = KafkaOffset(reader.i64("base offset")?);
     let kind = reader.u8("kind of file")?;
     let kind = FileKind::ALL
         .get(usize::from(kind))
         .copied()
         .ok_or(CodecError::BadValue { what: "kind of file", found: u64::from(kind) })?;
-    Ok(ShippedFile { base_offset, kind, size_bytes: reader.u64("file size")? })
+    Ok(TransferFile { base_offset, kind, size_bytes: reader.u64("file size")? })
 }
 
 #[cfg(test)]
@@ -63,10 +63,10 @@ mod tests {
 
     use super::*;
 
-    fn files() -> Vec<ShippedFile> {
+    fn files() -> Vec<TransferFile> {
         vec![
-            ShippedFile { base_offset: KafkaOffset(0), kind: FileKind::Log, size_bytes: 4097 },
-            ShippedFile { base_offset: KafkaOffset(7), kind: FileKind::TransactionIndex, size_bytes: 34 },
+            TransferFile { base_offset: KafkaOffset(0), kind: FileKind::Log, size_bytes: 4097 },
+            TransferFile { base_offset: KafkaOffset(7), kind: FileKind::TransactionIndex, size_bytes: 34 },
         ]
     }
 

@@ -1,5 +1,5 @@
-//! The receiving side of shipments. During the download the replica is an ordinary lagging one. It then responds to the
-//! current leader as if that leader had sent the offer.
+//! The receiving side of segment transfers. During the download the replica is an ordinary lagging one. It then
+//! responds to the current leader as if that leader had sent the offer.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -10,24 +10,27 @@ use futures::future::{Either, select};
 use futures::stream::FuturesOrdered;
 use futures::{Stream, StreamExt as _, stream};
 use thalweg_model::limits::{
-    DELIVERIES_PER_CORE_MAX, LEADER_AWAITED_TIME_MAX, PIECE_BYTES, PIECE_TRIES_MAX, SHIPMENT_CONTENTS_MAX_BYTES,
-    SHIPMENT_RETRY_INTERVAL,
+    DELIVERIES_PER_CORE_MAX, LEADER_AWAITED_TIME_MAX, PIECE_BYTES, PIECE_TRIES_MAX,
+    SEGMENT_TRANSFER_CONTENTS_MAX_BYTES, SEGMENT_TRANSFER_RETRY_INTERVAL,
 };
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
 use thalweg_raft_types::{GroupId, Limit, Term};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::{Delivery, ShippedFile};
+use thalweg_storage::log::{Delivery, TransferFile};
 
 use super::window::Window;
 use super::{CONTENTS, INGEST, PieceRequest, THROTTLED};
-use crate::replication::snapshots::ShipmentOffer;
+use crate::replication::snapshots::TransferOffer;
 use crate::replication::{ReplicaHost, Request, Transfer, Unanswered};
+
+/// Operators filter by this name, so it does not follow the module's path.
+const LOGGER: &str = "thalweg_broker::replication::shipments::receive";
 
 /// The pause between two questions about the sender's ingest.
 const INGEST_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A failure to receive a shipment.
+/// A failure to receive a transfer.
 #[derive(Debug, thiserror::Error)]
 enum DeliveryError {
     #[error(transparent)]
@@ -48,11 +51,11 @@ enum DeliveryError {
 struct Download<H> {
     host: H,
     group: GroupId,
-    /// The node that packed the shipment.
+    /// The node that packed the transfer.
     source: NodeId,
-    offer: ShipmentOffer,
+    offer: TransferOffer,
     window: Cell<Window>,
-    /// The pieces that wait for this node's rate limit. Many downloads at a low rate wait longer than a shipment lasts.
+    /// The pieces that wait for this node's rate limit. Many downloads at a low rate wait longer than a transfer lasts.
     throttled: Cell<usize>,
 }
 
@@ -60,7 +63,7 @@ struct Download<H> {
 pub(in crate::replication) fn receive(
     host: &impl ReplicaHost,
     group: GroupId,
-    offer: ShipmentOffer,
+    offer: TransferOffer,
     message: PeerMessage,
 ) -> Option<PeerMessage> {
     let (replicas, index) = (host.replicas(), message.snapshot.as_ref()?.index);
@@ -68,7 +71,7 @@ pub(in crate::replication) fn receive(
         // Raft responds with this replica's position.
         return Some(message);
     }
-    let (source, downloading) = (node_id(message.from)?, &replicas.shipments.downloading);
+    let (source, downloading) = (node_id(message.from)?, &replicas.segment_transfers.downloading);
     // The leader repeats an offer that is ignored here.
     let has_room = !Limit::Deliveries.is_reached(downloading.borrow().len(), DELIVERIES_PER_CORE_MAX);
     if has_room && downloading.borrow_mut().insert(group) {
@@ -85,10 +88,10 @@ pub(in crate::replication) fn receive(
                 Ok(()) => {}
                 Err(DeliveryError::Storage(error @ StorageError::SyncFailed { .. })) => download.host.fail_storage(error),
                 Err(error) => {
-                    tracing::warn!(%group, node = source.0, %error, "a shipment failed; the leader will offer it again");
+                    tracing::warn!(target: LOGGER, %group, node = source.0, %error, "a shipment failed; the leader will offer it again");
                 }
             }
-            download.host.replicas().shipments.downloading.borrow_mut().remove(&group);
+            download.host.replicas().segment_transfers.downloading.borrow_mut().remove(&group);
         });
     }
     None
@@ -113,7 +116,7 @@ impl<H: ReplicaHost> Download<H> {
 
     async fn contents(&self) -> Result<Bytes, DeliveryError> {
         let size_bytes = self.offer.contents_bytes;
-        if size_bytes > SHIPMENT_CONTENTS_MAX_BYTES {
+        if size_bytes > SEGMENT_TRANSFER_CONTENTS_MAX_BYTES {
             return Err(DeliveryError::Contents(size_bytes));
         }
         let mut contents = BytesMut::new();
@@ -142,12 +145,12 @@ impl<H: ReplicaHost> Download<H> {
 
     async fn download_files(&self, delivery: &Delivery) -> Result<(), DeliveryError> {
         let size_bytes: u64 = delivery.files().iter().map(|file| file.size_bytes).sum();
-        tracing::info!(group = %self.group, node = self.source.0, size_bytes, files = delivery.files().len(), "receiving a partition's segments");
+        tracing::info!(target: LOGGER, group = %self.group, node = self.source.0, size_bytes, files = delivery.files().len(), "receiving a partition's segments");
 
         let mut missing = Vec::new();
         for file in delivery.files() {
             if delivery.has(file).await {
-                // Checking many kept files takes long, and a shipment without requests expires.
+                // Checking many kept files takes long, and a transfer without requests expires.
                 self.download_together(delivery, &std::mem::take(&mut missing)).await?;
             } else {
                 missing.push(file);
@@ -158,7 +161,7 @@ impl<H: ReplicaHost> Download<H> {
     }
 
     /// The window spans the files. Otherwise each segment and each of its indexes would cost a round trip.
-    async fn download_together(&self, delivery: &Delivery, files: &[&ShippedFile]) -> Result<(), DeliveryError> {
+    async fn download_together(&self, delivery: &Delivery, files: &[&TransferFile]) -> Result<(), DeliveryError> {
         let requests = files.iter().flat_map(|file| self.requests(file.name(), file.size_bytes));
         let mut pieces = pin!(self.pieces(requests));
         for file in files {
@@ -182,7 +185,7 @@ impl<H: ReplicaHost> Download<H> {
     async fn follow_ingest(&self) {
         let question = || PieceRequest {
             group: self.group,
-            shipment: self.offer.id,
+            transfer: self.offer.id,
             file: INGEST.to_owned(),
             position: if self.throttled.get() > 0 { THROTTLED } else { 0 },
             length: size_of::<u64>() as u32,
@@ -210,7 +213,7 @@ impl<H: ReplicaHost> Download<H> {
         let piece_bytes = Limit::PieceBytes.for_demand(size_bytes as usize, PIECE_BYTES as usize);
         (0..size_bytes).step_by(piece_bytes).map(move |position| PieceRequest {
             group: self.group,
-            shipment: self.offer.id,
+            transfer: self.offer.id,
             file: file.clone(),
             position,
             length: (size_bytes - position).min(piece_bytes as u64) as u32,
@@ -222,7 +225,7 @@ impl<H: ReplicaHost> Download<H> {
         let mut unasked = requests.map(|request| self.piece(request));
         let mut asked = FuturesOrdered::new();
         stream::poll_fn(move |context| {
-            let downloads = self.host.replicas().shipments.downloading.borrow().len();
+            let downloads = self.host.replicas().segment_transfers.downloading.borrow().len();
             let window = self.window.get().pieces(downloads);
             while !Limit::Pieces.is_reached(asked.len(), window)
                 && let Some(piece) = unasked.next()
@@ -237,7 +240,7 @@ impl<H: ReplicaHost> Download<H> {
     async fn piece(&self, piece: PieceRequest) -> Result<Bytes, Unanswered> {
         let (host, length, mut tries) = (&self.host, piece.length as usize, 0);
         loop {
-            // Nothing keeps the shipment alive before its table of contents has arrived.
+            // Nothing keeps the transfer alive before its table of contents has arrived.
             if piece.file != CONTENTS {
                 self.throttled.update(|count| count + 1);
                 host.throttle(Transfer::Receiving, self.group, length).await;
@@ -255,7 +258,7 @@ impl<H: ReplicaHost> Download<H> {
                 Err(Unanswered::Failed(_)) if tries < PIECE_TRIES_MAX && !host.is_stopping() => {}
                 Err(error) => return Err(error),
             }
-            host.sleep(SHIPMENT_RETRY_INTERVAL).await;
+            host.sleep(SEGMENT_TRANSFER_RETRY_INTERVAL).await;
         }
     }
 
@@ -267,19 +270,19 @@ impl<H: ReplicaHost> Download<H> {
             if let Some(leader) = status.leader.filter(|leader| *leader != raft_id(replicas.node)) {
                 return Some((leader, status.term));
             }
-            self.host.sleep(SHIPMENT_RETRY_INTERVAL).await;
+            self.host.sleep(SEGMENT_TRANSFER_RETRY_INTERVAL).await;
         }
     }
 
     async fn install(&self, delivery: Delivery, offer: PeerMessage) -> Result<(), DeliveryError> {
         let (replicas, group) = (self.host.replicas(), self.group);
-        replicas.shipments.delivered.borrow_mut().insert(group, delivery);
+        replicas.segment_transfers.delivered.borrow_mut().insert(group, delivery);
         // No await until the turn ends, so that the delivery is then either installed or known to be useless.
         if let Err(error) = replicas.raft.borrow_mut().step(group, offer) {
-            tracing::warn!(%group, %error, "Raft rejected a received shipment");
+            tracing::warn!(target: LOGGER, %group, %error, "Raft rejected a received shipment");
         }
         self.host.take_turn_now();
-        match replicas.shipments.take_delivery(group) {
+        match replicas.segment_transfers.take_delivery(group) {
             Some(unused) => Ok(unused.abandon().await?),
             None => Ok(()),
         }

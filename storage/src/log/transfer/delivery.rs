@@ -1,4 +1,4 @@
-//! The receiving side of a shipment. Files are written to the directory of the log that they will replace.
+//! The receiving side of a segment transfer. Files are written to the directory of the log that they will replace.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -9,7 +9,7 @@ use std::rc::Rc;
 use bytes::{BufMut as _, Bytes};
 use thalweg_protocol::KafkaOffset;
 
-use super::contents::{ShippedFile, decode_contents};
+use super::contents::{TransferFile, decode_contents};
 use super::resume::remove_file;
 use crate::codec::CodecError;
 use crate::error::StorageError;
@@ -29,10 +29,10 @@ pub struct Delivery {
     shared: Rc<CoreShared>,
     dir: PathBuf,
     generation: u32,
-    files: Vec<ShippedFile>,
+    files: Vec<TransferFile>,
     /// Nothing else refers to it between calls.
     fresh: LogRef,
-    /// The segments whose checksums came with the shipment.
+    /// The segments whose checksums came with the transfer.
     with_sums: BTreeSet<KafkaOffset>,
     /// The segments whose `.log` files were verified after an earlier attempt had received them.
     kept: RefCell<BTreeSet<KafkaOffset>>,
@@ -80,7 +80,7 @@ impl Delivery {
         Ok(delivery)
     }
 
-    /// Deletes the files of an earlier attempt that this shipment lacks, and checks the space for the others.
+    /// Deletes the files of an earlier attempt that this transfer lacks, and checks the space for the others.
     async fn make_room(&self) -> Result<(), StorageError> {
         let (disk, dir) = (self.shared.disk.as_ref(), &self.dir);
         let names = disk.read_dir(dir).await.map_err(StorageError::io("list", dir))?;
@@ -98,7 +98,7 @@ impl Delivery {
     }
 
     /// The files to request, in order.
-    pub fn files(&self) -> &[ShippedFile] {
+    pub fn files(&self) -> &[TransferFile] {
         &self.files
     }
 
@@ -107,19 +107,19 @@ impl Delivery {
         self.fresh.borrow().flushed
     }
 
-    /// Whether the old log still exists, is in the same directory, and has committed less than the shipment holds.
+    /// Whether the old log still exists, is in the same directory, and has committed less than the transfer holds.
     pub fn is_wanted(&self) -> bool {
         let old = self.old.borrow();
         !old.disk_state.removed && old.descriptor.dir == self.dir && old.commit < self.end().index
     }
 
-    fn path(&self, file: &ShippedFile) -> PathBuf {
+    fn path(&self, file: &TransferFile) -> PathBuf {
         cleaned_path(&self.dir, file.base_offset, file.kind, self.generation)
     }
 
     /// Whether an earlier attempt has left this file complete, so that it need not be requested. The file is read and
-    /// compared with the shipment's checksums. Indexes are always requested.
-    pub async fn has(&self, file: &ShippedFile) -> bool {
+    /// compared with the transfer's checksums. Indexes are always requested.
+    pub async fn has(&self, file: &TransferFile) -> bool {
         let is_kept = self.may_keep(file) && self.verify_kept(file).await.unwrap_or(false);
         if is_kept {
             self.kept.borrow_mut().insert(file.base_offset);
@@ -127,12 +127,12 @@ impl Delivery {
         is_kept
     }
 
-    /// Only a checksum shows that a file from another shipment has the same batches.
-    fn may_keep(&self, file: &ShippedFile) -> bool {
+    /// Only a checksum shows that a file from another transfer has the same batches.
+    fn may_keep(&self, file: &TransferFile) -> bool {
         file.kind == FileKind::Log && self.with_sums.contains(&file.base_offset)
     }
 
-    async fn verify_kept(&self, file: &ShippedFile) -> Result<bool, StorageError> {
+    async fn verify_kept(&self, file: &TransferFile) -> Result<bool, StorageError> {
         let path = self.path(file);
         let opened = self.shared.disk.open(&path, OpenMode { write: true, ..OpenMode::default() }).await;
         let opened = opened.map_err(StorageError::io("open", &path))?;
@@ -151,7 +151,7 @@ impl Delivery {
     ///
     /// # Errors
     /// When the file cannot be created.
-    pub async fn receive_file(&self, file: &ShippedFile) -> Result<FileReceiver, StorageError> {
+    pub async fn receive_file(&self, file: &TransferFile) -> Result<FileReceiver, StorageError> {
         let path = self.path(file);
         if file.kind == FileKind::Log {
             self.kept.borrow_mut().remove(&file.base_offset);
@@ -195,7 +195,7 @@ impl Delivery {
         Ok(true)
     }
 
-    /// Ends the delivery and keeps the old log. If the shipment is still needed and the disk has room, the `.log` files
+    /// Ends the delivery and keeps the old log. If the transfer is still needed and the disk has room, the `.log` files
     /// stay for the next attempt.
     ///
     /// # Errors
@@ -273,7 +273,7 @@ fn decode(old: &LogRef, state: Bytes) -> Result<PartitionLog, CodecError> {
     if fresh.group != old.group {
         return Err(CodecError::BadValue { what: "group", found: fresh.group.0 });
     }
-    // The Raft log starts after the shipment, because shipped batches cannot be mapped back to entries.
+    // The Raft log starts after the transfer, because transferred batches cannot be mapped back to entries.
     fresh.descriptor = Rc::new(LogDescriptor { start: fresh.flushed, ..old.descriptor.as_ref().clone() });
     fresh.compacted = fresh.flushed;
     // Suspicions concern the sender's drive.
@@ -284,7 +284,7 @@ fn decode(old: &LogRef, state: Bytes) -> Result<PartitionLog, CodecError> {
 
 /// Checks that the segments are sealed and ordered, and that `files` lists exactly their files. With an index missing,
 /// lookups would fall back to the old log's file.
-fn check(fresh: &PartitionLog, files: &[ShippedFile]) -> Result<(), CodecError> {
+fn check(fresh: &PartitionLog, files: &[TransferFile]) -> Result<(), CodecError> {
     let bad =
         |what: &'static str, found: KafkaOffset| Err(CodecError::BadValue { what, found: found.0.cast_unsigned() });
     let (mut offset, mut index) = (KafkaOffset::ZERO, RaftIndex::ZERO);
@@ -297,7 +297,7 @@ fn check(fresh: &PartitionLog, files: &[ShippedFile]) -> Result<(), CodecError> 
         (offset, index) = (content.next_offset, segment.base_index);
         let kinds = FileKind::ALL.into_iter().filter(|kind| *kind != FileKind::TransactionIndex || content.aborted > 0);
         for kind in kinds {
-            let is_it = |file: &&ShippedFile| {
+            let is_it = |file: &&TransferFile| {
                 let is_whole = kind != FileKind::Log || file.size_bytes == content.size_bytes;
                 (file.base_offset, file.kind) == (base, kind) && is_whole
             };

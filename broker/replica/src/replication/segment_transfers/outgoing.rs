@@ -1,19 +1,20 @@
-//! Decides which shipments a core packs, offers and discards. Sans-IO.
+//! Decides which segment transfers a core packs, offers and discards. Sans-IO.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use thalweg_model::limits::{
-    SHIPMENT_DECLINED_PAUSE, SHIPMENT_IDLE_TIME_MAX, SHIPMENT_PAUSE_MAX, SHIPMENTS_PER_CORE_MAX,
+    SEGMENT_TRANSFER_DECLINED_PAUSE, SEGMENT_TRANSFER_IDLE_TIME_MAX, SEGMENT_TRANSFER_PAUSE_MAX,
+    SEGMENT_TRANSFERS_PER_CORE_MAX,
 };
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Limit};
 
-/// The pause after a shipment could not be packed or read. Raft would otherwise ask again at once.
+/// The pause after a transfer could not be packed or read. Raft would otherwise ask again at once.
 /// Storage's `INTERRUPTION` of compaction must outlast it.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 
-/// The outgoing shipments of one core. `S` holds a shipment's files open.
+/// The outgoing transfers of one core. `S` holds a transfer's files open.
 pub(super) struct Outgoing<S> {
     packing: BTreeSet<GroupId>,
     packed: BTreeMap<u64, Packed<S>>,
@@ -34,7 +35,7 @@ struct Packed<S> {
 /// The furthest progress of any receiver.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Progress {
-    /// No request yet. The receiver may be busy with other shipments.
+    /// No request yet. The receiver may be busy with other transfers.
     Offered,
     /// A receiver read only the table of contents. Its drive may be full.
     Inspected,
@@ -63,7 +64,8 @@ impl<S: Clone> Outgoing<S> {
         if let Some((id, packed)) = self.packed.iter().find(|(_, packed)| packed.group == group) {
             return Next::Offer(*id, packed.files.clone());
         }
-        let is_full = Limit::Shipments.is_reached(self.packed.len() + self.packing.len(), SHIPMENTS_PER_CORE_MAX);
+        let is_full =
+            Limit::Shipments.is_reached(self.packed.len() + self.packing.len(), SEGMENT_TRANSFERS_PER_CORE_MAX);
         let is_paused = self.paused.get(&group).is_some_and(|until| now < *until);
         if !is_full && !is_paused && self.packing.insert(group) { Next::Pack } else { Next::Wait }
     }
@@ -82,19 +84,19 @@ impl<S: Clone> Outgoing<S> {
         }
     }
 
-    /// Discards a shipment whose files are damaged. The next one is packed from the repaired log.
+    /// Discards a transfer whose files are damaged. The next one is packed from the repaired log.
     pub(super) fn failed(&mut self, id: u64, now: Instant) {
         if let Some(packed) = self.packed.remove(&id) {
             self.paused.insert(packed.group, now + FAILURE_PAUSE);
         }
     }
 
-    /// Discards a shipment that ends before the start of Raft's log.
+    /// Discards a transfer that ends before the start of Raft's log.
     pub(super) fn outdated(&mut self, id: u64) {
         self.packed.remove(&id);
     }
 
-    /// Records a node's access, and returns the files. Repeated reads of the table of contents do not keep the shipment
+    /// Records a node's access, and returns the files. Repeated reads of the table of contents do not keep the transfer
     /// alive.
     pub(super) fn read(&mut self, id: u64, group: GroupId, node: NodeId, is_contents: bool, now: Instant) -> Option<S> {
         let packed = self.packed.get_mut(&id).filter(|packed| packed.group == group)?;
@@ -110,7 +112,7 @@ impl<S: Clone> Outgoing<S> {
     pub(super) fn is_downloading(&self, group: GroupId, node: NodeId, now: Instant) -> bool {
         let of_group = self.packed.values().filter(|packed| packed.group == group);
         let mut reads = of_group.filter_map(|packed| packed.readers.get(&node));
-        reads.any(|at| now.saturating_duration_since(*at) < SHIPMENT_PAUSE_MAX)
+        reads.any(|at| now.saturating_duration_since(*at) < SEGMENT_TRANSFER_PAUSE_MAX)
     }
 
     /// Forgets the downloads of a peer that went down or restarted. Its next process gets an offer without delay.
@@ -122,7 +124,7 @@ impl<S: Clone> Outgoing<S> {
         }
     }
 
-    /// Discards the shipments that no member needs, and returns their groups. Other groups may be waiting for a place.
+    /// Discards the transfers that no member needs, and returns their groups. Other groups may be waiting for a place.
     pub(super) fn drop_finished(&mut self, have_all_caught_up: impl Fn(GroupId) -> bool) -> Vec<GroupId> {
         let groups = self.packed.values().map(|packed| packed.group);
         let finished: Vec<GroupId> = groups.filter(|group| have_all_caught_up(*group)).collect();
@@ -130,16 +132,16 @@ impl<S: Clone> Outgoing<S> {
         finished
     }
 
-    /// Discards idle shipments and returns their groups. That closes their files, and lets compaction resume.
+    /// Discards idle transfers and returns their groups. That closes their files, and lets compaction resume.
     pub(super) fn drop_idle(&mut self, now: Instant) -> Vec<GroupId> {
         self.paused.retain(|_, until| now < *until);
         let mut dropped = Vec::new();
         self.packed.retain(|_, packed| {
-            let stays = now.saturating_duration_since(packed.used) < SHIPMENT_IDLE_TIME_MAX;
+            let stays = now.saturating_duration_since(packed.used) < SEGMENT_TRANSFER_IDLE_TIME_MAX;
             if !stays {
                 dropped.push(packed.group);
                 if packed.progress == Progress::Inspected {
-                    self.paused.insert(packed.group, now + SHIPMENT_DECLINED_PAUSE);
+                    self.paused.insert(packed.group, now + SEGMENT_TRANSFER_DECLINED_PAUSE);
                 }
             }
             stays
@@ -165,16 +167,16 @@ mod tests {
     }
 
     #[test]
-    fn a_shipment_of_an_earlier_incarnation_is_not_offered() {
+    fn a_transfer_of_an_earlier_incarnation_is_not_offered() {
         let now = Instant::now();
         assert_eq!(with_one_packed(now).wanted(GROUP, Incarnation(9), now), Next::Pack);
     }
 
     #[test]
-    fn a_finished_shipment_gives_its_place_to_another_group_at_once() {
+    fn a_finished_transfer_gives_its_place_to_another_group_at_once() {
         let now = Instant::now();
         let mut outgoing = Outgoing::default();
-        for id in 1..=SHIPMENTS_PER_CORE_MAX as u64 {
+        for id in 1..=SEGMENT_TRANSFERS_PER_CORE_MAX as u64 {
             outgoing.packed(GroupId(id), FIRST, id, "files", now);
         }
         assert_eq!(outgoing.wanted(GroupId(1000), FIRST, now), Next::Wait);
@@ -184,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_shipment_is_packed_again_after_a_pause() {
+    fn a_damaged_transfer_is_packed_again_after_a_pause() {
         let now = Instant::now();
         let mut outgoing = with_one_packed(now);
         outgoing.failed(7, now);
@@ -194,9 +196,9 @@ mod tests {
     }
 
     #[test]
-    fn only_a_declined_shipment_delays_the_next_one() {
+    fn only_a_declined_transfer_delays_the_next_one() {
         let now = Instant::now();
-        let later = now + SHIPMENT_IDLE_TIME_MAX;
+        let later = now + SEGMENT_TRANSFER_IDLE_TIME_MAX;
         for (is_contents, restarts, next) in
             [(false, false, Next::Pack), (true, false, Next::Wait), (true, true, Next::Pack)]
         {

@@ -1,7 +1,7 @@
-//! Ships segment files to a replica that needs entries which Raft cannot read after compaction.
+//! Transfers segment files to a replica that needs entries which Raft cannot read after compaction.
 //!
 //! The leader keeps the files open up to a limit ([`handle`]), so a transfer survives retention, a move or a removal.
-//! No compaction pass begins during a transfer, so the entries after the shipment stay readable for Raft.
+//! No compaction pass begins during a transfer, so the entries after the transfer stay readable for Raft.
 //!
 //! | the replica crashes | state at its next start |
 //! |---|---|
@@ -33,7 +33,7 @@ mod delivery;
 mod handle;
 mod resume;
 
-pub use self::contents::ShippedFile;
+pub use self::contents::TransferFile;
 use self::contents::encode_contents;
 pub(crate) use self::delivery::encode_installed;
 pub use self::delivery::{Delivery, FileReceiver};
@@ -42,14 +42,14 @@ pub(super) use self::resume::Delivered;
 pub(crate) use self::resume::drop_stale_delivery;
 
 /// A point-in-time set of a log's segments, readable until this value is dropped.
-pub struct Shipment {
+pub struct SegmentTransfer {
     /// The last included entry and the next offset.
     pub end: LogPoint,
     /// The group's membership at `end` and the entry that set it. `None` if no membership was recorded.
     pub members: Option<(RaftIndex, Bytes)>,
     /// The table of contents, which [`Delivery`] decodes before the replica requests files.
     pub contents: Bytes,
-    files: Vec<(ShippedFile, Handle)>,
+    files: Vec<(TransferFile, Handle)>,
     verifier: Verifier,
     _hold: Rc<()>,
 }
@@ -102,7 +102,7 @@ impl Verifier {
     }
 }
 
-impl Shipment {
+impl SegmentTransfer {
     pub fn size_bytes(&self) -> u64 {
         self.files.iter().map(|(file, _)| file.size_bytes).sum()
     }
@@ -110,18 +110,18 @@ impl Shipment {
     /// Reads a range of one file. Returns `None` for an unknown file or a range past its end.
     ///
     /// # Errors
-    /// When the disk fails or a segment is damaged. Damage is noted on the log, and ends the shipment.
+    /// When the disk fails or a segment is damaged. Damage is noted on the log, and ends the transfer.
     pub async fn read(&self, name: &str, position: u64, len: usize) -> Result<Option<Bytes>, StorageError> {
         self.verifier.failure.borrow().clone().map_or(Ok(()), Err)?;
         let Some(wanted) = parse_file_name(name.as_ref()) else { return Ok(None) };
         let found = self.files.binary_search_by_key(&wanted, |(file, _)| (file.base_offset, file.kind));
-        let Some((shipped, file)) = found.ok().and_then(|at| self.files.get(at)) else { return Ok(None) };
-        let is_within = position.checked_add(len as u64).is_some_and(|end| end <= shipped.size_bytes);
+        let Some((listed, file)) = found.ok().and_then(|at| self.files.get(at)) else { return Ok(None) };
+        let is_within = position.checked_add(len as u64).is_some_and(|end| end <= listed.size_bytes);
         if !is_within {
             return Ok(None);
         }
-        let read = file.open(shipped).await?.read_in_background(position, len).await;
-        if let Some(view) = self.verifier.views.get(&shipped.base_offset).filter(|_| shipped.kind == FileKind::Log) {
+        let read = file.open(listed).await?.read_in_background(position, len).await;
+        if let Some(view) = self.verifier.views.get(&listed.base_offset).filter(|_| listed.kind == FileKind::Log) {
             return self.verifier.check(view, position, len, read).map(Some);
         }
         let read = read.map_err(StorageError::io("read", name.as_ref()))?;
@@ -134,11 +134,11 @@ impl Shipment {
 ///
 /// # Errors
 /// When the disk fails or is full, or a segment is damaged.
-pub(crate) async fn pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
+pub(crate) async fn pack(log: &LogRef) -> Result<Option<SegmentTransfer>, StorageError> {
     try_pack(log).await.inspect_err(|error| log.borrow().note_damage(error))
 }
 
-async fn try_pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
+async fn try_pack(log: &LogRef) -> Result<Option<SegmentTransfer>, StorageError> {
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     write_committed(log).await?;
@@ -154,7 +154,7 @@ async fn try_pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
     if is_active {
         roll(log).await?;
     }
-    let hold = Rc::clone(&log.borrow().shipped);
+    let hold = Rc::clone(&log.borrow().outgoing_transfers);
     let files = open_files(log).await?;
     let (verifier, log) = (Verifier::of(log), log.borrow());
     if let Some((_, extent)) = log.extents().into_iter().next() {
@@ -170,11 +170,11 @@ async fn try_pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
     log.encode_without_tail(&producers, log.flushed.index, &mut state);
     state.put_count(0);
     let contents = encode_contents(files.iter().map(|(file, _)| file), &state);
-    Ok(Some(Shipment { end: log.flushed, members, contents, files, verifier, _hold: hold }))
+    Ok(Some(SegmentTransfer { end: log.flushed, members, contents, files, verifier, _hold: hold }))
 }
 
 /// The caller holds the log's gate, and all segments are sealed.
-async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Handle)>, StorageError> {
+async fn open_files(log: &LogRef) -> Result<Vec<(TransferFile, Handle)>, StorageError> {
     let segments: Vec<Segment> = log.borrow().segments.iter().cloned().collect();
     let mut files = Vec::with_capacity(segments.len() * 3);
     for segment in &segments {
@@ -198,7 +198,7 @@ async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Handle)>, StorageE
                 return Err(StorageError::SegmentDamaged { file, position: size_bytes, problem });
             }
             let size_bytes = if kind == FileKind::Log { segment.content.size_bytes } else { size_bytes };
-            files.push((ShippedFile { base_offset, kind, size_bytes }, Handle::new(log, segment, file)));
+            files.push((TransferFile { base_offset, kind, size_bytes }, Handle::new(log, segment, file)));
         }
     }
     Ok(files)
@@ -238,7 +238,7 @@ async fn find_file(log: &LogRef, segment: &Segment, kind: FileKind) -> Result<Op
     Ok(None)
 }
 
-impl ShippedFile {
+impl TransferFile {
     /// The file's name on the leader.
     pub fn name(&self) -> String {
         file_name(self.base_offset, self.kind.suffix())
@@ -246,8 +246,8 @@ impl ShippedFile {
 }
 
 impl PartitionLog {
-    /// Whether a shipment of this log is in progress.
-    pub(super) fn is_being_shipped(&self) -> bool {
-        Rc::strong_count(&self.shipped) > 1
+    /// Whether a transfer of this log is in progress.
+    pub(super) fn is_being_transferred(&self) -> bool {
+        Rc::strong_count(&self.outgoing_transfers) > 1
     }
 }

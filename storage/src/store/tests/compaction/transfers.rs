@@ -1,9 +1,9 @@
-//! Shipments of a compacted log to another store, which then has all the state that a leader needs.
+//! Transfers of a compacted log to another store, which then has all the state that a leader needs.
 
 use std::rc::Rc;
 
 use super::*;
-use crate::log::{Delivery, Shipment};
+use crate::log::{Delivery, SegmentTransfer};
 
 const MEMBERS: &[u8] = b"members at the end of what was shipped";
 
@@ -37,7 +37,7 @@ impl Pair {
         pair.replicate();
         let store = pair.follower.store.clone();
         if seed.is_multiple_of(3) {
-            // The follower's files have the same names as some shipped files.
+            // The follower's files have the same names as some transferred files.
             pair.follower.run(store.compact(pair.history.now)).unwrap();
         }
         for _ in 0..2 {
@@ -83,9 +83,9 @@ impl Pair {
         to.borrow_mut().commit(last);
     }
 
-    fn ship(&mut self) -> Shipment {
+    fn pack_transfer(&mut self) -> SegmentTransfer {
         let store = self.leader.store.clone();
-        self.leader.run(store.ship(GroupId(1))).unwrap().unwrap()
+        self.leader.run(store.pack_transfer(GroupId(1))).unwrap().unwrap()
     }
 
     fn rewrites(&self) -> u64 {
@@ -121,14 +121,14 @@ impl Pair {
     }
 }
 
-async fn receive(store: &Store, shipment: &Shipment) -> Result<Delivery, StorageError> {
-    let delivery = store.receive(GroupId(1), shipment.contents.clone()).await?;
+async fn receive(store: &Store, transfer: &SegmentTransfer) -> Result<Delivery, StorageError> {
+    let delivery = store.receive(GroupId(1), transfer.contents.clone()).await?;
     for file in delivery.files() {
         let mut receiver = delivery.receive_file(file).await?;
         let mut position = 0;
         while position < file.size_bytes {
             let len = (file.size_bytes - position).min(1000);
-            let piece = shipment.read(&file.name(), position, len as usize).await?.unwrap();
+            let piece = transfer.read(&file.name(), position, len as usize).await?.unwrap();
             receiver.write(piece).await?;
             position += len;
         }
@@ -139,10 +139,10 @@ async fn receive(store: &Store, shipment: &Shipment) -> Result<Delivery, Storage
 }
 
 #[test]
-fn a_shipment_gives_a_lagging_replica_the_leaders_whole_state() {
+fn a_transfer_gives_a_lagging_replica_the_leaders_whole_state() {
     for seed in 0..12 {
         let mut pair = Pair::begin(seed, 100);
-        let shipment = pair.ship();
+        let transfer = pair.pack_transfer();
         // The leader continues, and drops its segments during the transfer.
         pair.write(30);
         let store = pair.follower.store.clone();
@@ -151,11 +151,11 @@ fn a_shipment_gives_a_lagging_replica_the_leaders_whole_state() {
             pair.history.compact(&mut pair.leader);
             assert!(pair.leader_log().borrow().segments.len() >= segments, "compacted while it is shipped");
         }
-        let delivery = pair.follower.run(receive(&store, &shipment)).unwrap();
-        assert_eq!(delivery.end(), shipment.end);
+        let delivery = pair.follower.run(receive(&store, &transfer)).unwrap();
+        assert_eq!(delivery.end(), transfer.end);
         let log = store.install(GroupId(1), delivery, Bytes::from_static(MEMBERS));
-        assert_eq!(log.borrow().last_index(), shipment.end.index);
-        assert_eq!(log.borrow().members_at(shipment.end.index), Some((shipment.end.index, MEMBERS.into())));
+        assert_eq!(log.borrow().last_index(), transfer.end.index);
+        assert_eq!(log.borrow().members_at(transfer.end.index), Some((transfer.end.index, MEMBERS.into())));
         drop((log, store));
         pair.replicate();
         pair.verify();
@@ -164,7 +164,7 @@ fn a_shipment_gives_a_lagging_replica_the_leaders_whole_state() {
         pair.log().borrow_mut().commit(last);
         pair.verify();
         // The installed log supports appends, compaction, checkpoints and recovery.
-        drop(shipment);
+        drop(transfer);
         pair.write(60);
         pair.replicate();
         pair.history.note_pass(&pair.leader);
@@ -201,8 +201,8 @@ fn cut_after(turns: u64, from: From) -> (bool, bool) {
     let term = pair.log().borrow().last_term();
     pair.follower.store.persist_hard_state(GroupId(1), HardState { term, vote: 1, commit });
     pair.follower.settle();
-    let shipment = Rc::new(pair.ship());
-    let (store, coming) = (pair.follower.store.clone(), Rc::clone(&shipment));
+    let transfer = Rc::new(pair.pack_transfer());
+    let (store, coming) = (pair.follower.store.clone(), Rc::clone(&transfer));
     let arrived = (from == From::ItsArrival).then(|| pair.follower.run(receive(&store, &coming)).unwrap());
     let done = Rc::new(Cell::new(false));
     let ended = Rc::clone(&done);
@@ -218,13 +218,13 @@ fn cut_after(turns: u64, from: From) -> (bool, bool) {
         ended.set(true);
     });
     pair.restart();
-    let is_new = pair.log().borrow().last_index() == shipment.end.index;
+    let is_new = pair.log().borrow().last_index() == transfer.end.index;
     if !is_new {
         let log = pair.log();
         assert_eq!(log.borrow().commit_index(), commit, "neither the old log nor the new one");
         assert!(pair.follower.run(read_all(&log)) == before, "the old log is whole");
         let store = pair.follower.store.clone();
-        let delivery = pair.follower.run(receive(&store, &shipment)).unwrap();
+        let delivery = pair.follower.run(receive(&store, &transfer)).unwrap();
         store.install(GroupId(1), delivery, Bytes::from_static(MEMBERS));
     }
     pair.replicate();
@@ -256,21 +256,21 @@ fn a_delivery_survives_a_power_cut_at_every_step() {
 }
 
 #[test]
-fn compaction_gives_way_after_it_has_ended_a_shipment() {
+fn compaction_gives_way_after_it_has_ended_a_transfer() {
     let mut pair = Pair::begin(1, 60);
     let receiver = pair.follower.store.clone();
     let shared = Rc::clone(&pair.leader.store.inner.shared);
-    let _files_of_other_shipments = vec![Rc::clone(&shared.shipped_files); shared.limits.shipped_files_max];
+    let _files_of_other_transfers = vec![Rc::clone(&shared.transfer_files); shared.limits.transfer_files_max];
 
     pair.write(400);
     pair.leader_disk.change_faults(|faults| faults.one_at_a_time = true);
     let pass = Pass::begin(&mut pair.leader, pair.history.now, 0);
     pair.await_rewrite();
-    let shipment = pair.ship();
+    let transfer = pair.pack_transfer();
     pair.await_rewrite();
-    let received = pair.follower.run(receive(&receiver, &shipment));
+    let received = pair.follower.run(receive(&receiver, &transfer));
     assert!(matches!(received, Err(StorageError::LogReplaced { .. })));
-    drop(shipment);
+    drop(transfer);
 
     let rewrites = pair.rewrites();
     pass.finish(&mut pair.leader);
@@ -279,10 +279,10 @@ fn compaction_gives_way_after_it_has_ended_a_shipment() {
     pair.history.compact(&mut pair.leader);
     assert_eq!(pair.rewrites(), rewrites, "a pass begins before the next shipment");
 
-    let shipment = pair.ship();
-    let delivery = pair.follower.run(receive(&receiver, &shipment)).unwrap();
-    assert_eq!(delivery.end(), shipment.end);
-    drop(shipment);
+    let transfer = pair.pack_transfer();
+    let delivery = pair.follower.run(receive(&receiver, &transfer)).unwrap();
+    assert_eq!(delivery.end(), transfer.end);
+    drop(transfer);
 
     pair.history.pass_time(&mut pair.leader, 20_000);
     pair.history.compact(&mut pair.leader);
@@ -294,12 +294,12 @@ fn compaction_gives_way_after_it_has_ended_a_shipment() {
 #[test]
 fn rot_on_the_leaders_disk_does_not_spread() {
     let mut pair = Pair::begin(1, 60);
-    let shipment = pair.ship();
+    let transfer = pair.pack_transfer();
     let store = pair.follower.store.clone();
     let delivery = pair.follower.run(async {
-        let delivery = store.receive(GroupId(1), shipment.contents.clone()).await.unwrap();
+        let delivery = store.receive(GroupId(1), transfer.contents.clone()).await.unwrap();
         for (at, file) in delivery.files().iter().enumerate() {
-            let mut bytes = shipment.read(&file.name(), 0, file.size_bytes as usize).await.unwrap().unwrap().to_vec();
+            let mut bytes = transfer.read(&file.name(), 0, file.size_bytes as usize).await.unwrap().unwrap().to_vec();
             if at == 0 {
                 *bytes.last_mut().unwrap() ^= 1;
             }
@@ -316,17 +316,17 @@ fn rot_on_the_leaders_disk_does_not_spread() {
 }
 
 #[test]
-fn invalid_shipments_are_refused() {
+fn invalid_transfers_are_refused() {
     let mut pair = Pair::begin(2, 60);
-    let shipment = pair.ship();
+    let transfer = pair.pack_transfer();
     let store = pair.follower.store.clone();
     let mut refused = 0;
-    for at in 0..shipment.contents.len() {
-        let mut bytes = shipment.contents.to_vec();
+    for at in 0..transfer.contents.len() {
+        let mut bytes = transfer.contents.to_vec();
         bytes[at] ^= 0x55;
         // The input is either refused or harmless. It must not cause a panic.
         refused += u32::from(pair.follower.run(store.receive(GroupId(1), bytes.into())).is_err());
-        assert!(pair.follower.run(store.receive(GroupId(1), shipment.contents.slice(..at))).is_err(), "cut at {at}");
+        assert!(pair.follower.run(store.receive(GroupId(1), transfer.contents.slice(..at))).is_err(), "cut at {at}");
     }
     assert!(refused > 100, "{refused} refused");
 }
@@ -341,10 +341,10 @@ fn a_read_of_a_replaced_log_is_not_cached_for_its_successor() {
         pair.follower.run(store.checkpoint()).unwrap();
         drop(store);
         pair.restart();
-        let (log, store, shipment) = (pair.log(), pair.follower.store.clone(), pair.ship());
+        let (log, store, transfer) = (pair.log(), pair.follower.store.clone(), pair.pack_transfer());
         let last = log.borrow().last_index();
         log.borrow_mut().commit(last);
-        let delivery = pair.follower.run(receive(&store, &shipment)).unwrap();
+        let delivery = pair.follower.run(receive(&store, &transfer)).unwrap();
         let read = Rc::new(RefCell::new(None));
         let (result, reader) = (Rc::clone(&read), Rc::clone(&log));
         pair.follower.begin(turns, async move {

@@ -134,7 +134,7 @@ fn a_node_that_compaction_passed_by_is_in_sync_again_and_can_lead() {
 }
 
 #[test]
-fn who_ships_may_end_in_the_middle() {
+fn a_sender_may_end_in_the_middle() {
     let mut cluster = Cluster::start::<3>(options().property("thalweg.recovery.bytes.per.second", 1_048_576));
     let bootstrap = cluster.bootstrap();
     let producer = pass_by_node_3(&mut cluster);
@@ -153,10 +153,10 @@ fn who_ships_may_end_in_the_middle() {
     assert_eq!(newest(&bootstrap), ["95", "96", "97", "98", "99", "100", "101"]);
 }
 
-/// At the recovery rate alone, the shipment would outlast the test's patience.
+/// At the recovery rate alone, the segment transfer would outlast the test's patience.
 #[test]
 #[ignore = "long form: .ci/full slow"]
-fn a_shipment_keeps_pace_with_an_ingest_above_the_recovery_rate() {
+fn a_transfer_keeps_pace_with_an_ingest_above_the_recovery_rate() {
     let mut cluster = Cluster::start::<3>(options().property("thalweg.recovery.bytes.per.second", 1_048_576));
     let producer = pass_by_node_3(&mut cluster);
     let value = "x".repeat(900_000);
