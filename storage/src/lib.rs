@@ -3,7 +3,6 @@
 //! All state belongs to one core, so it uses `Rc` and `RefCell` and no locks. This crate stores and reads data. Its
 //! callers decide which entries are committed, and which a client may see.
 
-mod annex;
 pub mod codec;
 pub mod dirs;
 pub mod error;
@@ -11,6 +10,7 @@ mod event;
 pub mod io;
 pub mod log;
 pub mod object;
+mod producer_snapshot;
 pub mod quarantine;
 mod rope;
 pub mod store;

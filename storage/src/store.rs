@@ -19,7 +19,6 @@ use crate::log::{
 use crate::types::{EntryKind, GroupId, GroupMap, HardState, Incarnation, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
 
-mod annexes;
 mod background;
 mod checkpoint;
 mod checkpoint_file;
@@ -36,6 +35,7 @@ mod migrate;
 mod move_log;
 mod open;
 mod owners;
+mod producer_snapshots;
 mod rehome;
 mod repair;
 mod retention;
@@ -188,7 +188,7 @@ struct Inner {
     owners_generation: Cell<u64>,
     /// One checkpoint at a time.
     checkpointing: Gate,
-    annexes: annexes::Annexes,
+    producer_snapshots: producer_snapshots::ProducerSnapshots,
     checkpoint_wanted: Signal,
     direct: DirectBytes,
     writer: Writer,

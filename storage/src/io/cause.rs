@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::annex::AnnexNumber;
+use crate::producer_snapshot::SnapshotNumber;
 
 /// Each written byte has one cause.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,7 +18,7 @@ pub enum Cause {
     /// Segments that compaction, a segment transfer or a repair has written.
     Rewrites,
     Indexes,
-    /// With their annexes.
+    /// With their producer snapshots.
     Checkpoints,
     /// Small files, such as producer snapshots.
     Other,
@@ -58,7 +58,7 @@ impl Cause {
             Some("log") if name.ends_with(".cleaned") => Self::Rewrites,
             Some("log") => Self::Segments,
             Some("index" | "timeindex" | "txnindex") => Self::Indexes,
-            _ if name == "checkpoint" || AnnexNumber::of_file(name.as_ref()).is_some() => Self::Checkpoints,
+            _ if name == "checkpoint" || SnapshotNumber::of_file(name.as_ref()).is_some() => Self::Checkpoints,
             _ => Self::Other,
         }
     }

@@ -14,8 +14,8 @@ use super::{
     Active, Content, LogConfig, LogDescriptor, LogPoint, Members, OffsetMap, PartitionLog, ProducerState, RaftOnly,
     RemoteList, Segment, Stamp, TermStart, Terms,
 };
-use crate::annex::Annex;
 use crate::codec::{CodecError, Reader, WriteExt as _};
+use crate::producer_snapshot::ProducerSnapshot;
 use crate::rope::Rope;
 use crate::stride::in_one_step;
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
@@ -70,11 +70,11 @@ impl PartitionLog {
         self.encode_tail(out);
     }
 
-    /// Like [`Self::encode_state`], but the producers that have not changed stay in an annex.
-    pub(crate) fn encode_state_with(&mut self, annex: &mut Annex, out: &mut Rope) {
+    /// Like [`Self::encode_state`], but the producers that have not changed stay in a producer snapshot.
+    pub(crate) fn encode_state_with(&mut self, snapshot: &mut ProducerSnapshot, out: &mut Rope) {
         let uncommitted = self.uncommitted_producers();
         self.encode_before_producers(self.commit, out.end());
-        self.producers.encode_changes(&uncommitted, annex, out);
+        self.producers.encode_changes(&uncommitted, snapshot, out);
         self.encode_after_producers(out.end());
         self.encode_tail(out);
     }

@@ -14,11 +14,11 @@ use self::joint_sync::JointSync;
 use super::checkpoint_file::CheckpointWriter;
 use super::{Inner, Store};
 use crate::Stride;
-use crate::annex::Annex;
 use crate::error::StorageError;
 use crate::io::yield_now;
 use crate::log::producers::save_producers;
 use crate::log::{FlushMode, LogRef, Swaps, WITH_CHECKSUMS, contain, flush, settle_swaps, write_committed_so_far};
+use crate::producer_snapshot::ProducerSnapshot;
 
 mod joint_sync;
 
@@ -31,11 +31,11 @@ const SHUTDOWN_IN_FLIGHT_MAX: usize = 32;
 const LOGS_PER_TURN: usize = 16;
 
 impl Store {
-    /// Lets checkpoints have the checksums of segments, and annexes. Until then a checkpoint keeps the version of the
-    /// previous one, so that a node can return to a release before 0.4.0.
+    /// Lets checkpoints have the checksums of segments, and producer snapshots. Until then a checkpoint keeps the
+    /// version of the previous one, so that a node can return to a release before 0.4.0.
     pub fn allow_current_formats(&self) {
         self.inner.shared.writes_checksums.set(true);
-        self.inner.annexes.are_allowed.set(true);
+        self.inner.producer_snapshots.are_allowed.set(true);
     }
 
     /// Flushes what is committed, makes it durable, writes the checkpoint and frees the write-ahead log.
@@ -74,10 +74,10 @@ impl Inner {
         let disk = self.shared.disk.as_ref();
         let path = self.config.checkpoint_path();
         if !self.is_low_on_space.get() {
-            self.annexes.renew(self.closing.get());
+            self.producer_snapshots.renew(self.closing.get());
         }
         let syncs = JointSync::plan(self, dirty_count(&self.all_logs()).await).await;
-        let annex = self.annexes.begin(disk, &path).await?;
+        let snapshot = self.producer_snapshots.begin(disk, &path).await?;
 
         // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees
         // it.
@@ -85,27 +85,27 @@ impl Inner {
         self.deleter.settle_removals(self, sequence).await?;
         let logs = self.all_logs();
         let file = RefCell::new(CheckpointWriter::new(sequence, self.config.core));
-        let draft = Draft { file, annex: annex.map(RefCell::new), swaps: RefCell::default(), syncs };
+        let draft = Draft { file, snapshot: snapshot.map(RefCell::new), swaps: RefCell::default(), syncs };
         self.parked.borrow().values().for_each(|parked| draft.file.borrow_mut().add_encoded(&parked.state.encoded));
         self.add_all(&draft, &logs, speed).await?;
         self.add_all(&draft, &self.deleter.pending(), Speed::Full).await?;
         draft.syncs.finish(self).await?;
         let mut file = draft.file.into_inner();
-        let mut annex = draft.annex.map(RefCell::into_inner);
+        let mut snapshot = draft.snapshot.map(RefCell::into_inner);
         // Parked logs are already encoded.
         if self.shared.writes_checksums.get() {
             file.raise_version(WITH_CHECKSUMS);
         }
 
-        if let Some(annex) = &mut annex {
-            self.annexes.write(disk, &path, annex).await?;
+        if let Some(snapshot) = &mut snapshot {
+            self.producer_snapshots.write(disk, &path, snapshot).await?;
         }
-        let parts = file.finish_with(annex.as_ref().map_or(&[], |annex| &annex.inserts));
+        let parts = file.finish_with(snapshot.as_ref().map_or(&[], |snapshot| &snapshot.inserts));
         let size_bytes: usize = parts.iter().map(Bytes::len).sum();
         self.shared.check_no_failure()?;
         let written = disk.replace_file_with_parts(&path, parts).await.map_err(StorageError::io("write", &path));
         if written.as_ref().is_err_and(StorageError::is_disk_full) {
-            self.annexes.delete_leftovers(disk, &path).await?;
+            self.producer_snapshots.delete_leftovers(disk, &path).await?;
         }
         written?;
         self.wal.trim(sequence);
@@ -123,8 +123,8 @@ impl Inner {
             };
             contain(log, settled).await?;
         }
-        if let Some(annex) = &annex {
-            self.annexes.delete_unused(disk, &path, annex).await;
+        if let Some(snapshot) = &snapshot {
+            self.producer_snapshots.delete_unused(disk, &path, snapshot).await;
         }
 
         self.shared.set_disk_full(self.is_low_on_space.get());
@@ -193,7 +193,7 @@ async fn dirty_count(logs: &[LogRef]) -> usize {
 
 struct Draft {
     file: RefCell<CheckpointWriter>,
-    annex: Option<RefCell<Annex>>,
+    snapshot: Option<RefCell<ProducerSnapshot>>,
     /// Compacted segments whose files may be renamed once the checkpoint is durable.
     swaps: RefCell<Vec<(LogRef, Swaps)>>,
     syncs: JointSync,
@@ -201,15 +201,15 @@ struct Draft {
 
 /// A log is encoded right after its own flush: entries that arrive in between are written to the checkpoint, too.
 async fn add(draft: &Draft, log: &LogRef) -> Result<(), StorageError> {
-    if let Some(annex) = &draft.annex {
-        save_producers(log, annex).await;
+    if let Some(snapshot) = &draft.snapshot {
+        save_producers(log, snapshot).await;
     }
 
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     contain(log, write_committed_so_far(log)).await?;
-    match &draft.annex {
-        Some(annex) => draft.file.borrow_mut().add_with(&mut annex.borrow_mut(), &mut log.borrow_mut()),
+    match &draft.snapshot {
+        Some(snapshot) => draft.file.borrow_mut().add_with(&mut snapshot.borrow_mut(), &mut log.borrow_mut()),
         None => draft.file.borrow_mut().add(&log.borrow()),
     }
     let swaps = log.borrow().swaps();

@@ -9,19 +9,20 @@ use std::rc::Rc;
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use crate::Stride;
-use crate::annex::{Annex, AnnexNumber, Insert, decode_inserts, encode_inserts, used_bytes};
 use crate::codec::{CodecError, Reader};
 use crate::error::StorageError;
 use crate::log::{CoreShared, LogConfig, PartitionLog, STATE_VERSION, STATE_VERSION_LEAST, WITH_CHECKSUMS};
+use crate::producer_snapshot::{Insert, ProducerSnapshot, SnapshotNumber, decode_inserts, encode_inserts, used_bytes};
 use crate::rope::Rope;
 use crate::types::WalSequence;
 
 /// "THALWEGC", little-endian.
 const MAGIC: u64 = u64::from_le_bytes(*b"THALWEGC");
-/// Version 1 lacks transactions, version 2 memberships, version 3 the checksums of segments, and version 4 annexes.
-const VERSION: u16 = WITH_ANNEXES;
+/// Version 1 lacks transactions, version 2 memberships, version 3 the checksums of segments, and version 4 producer
+/// snapshots.
+const VERSION: u16 = WITH_PRODUCER_SNAPSHOTS;
 /// Its groups are those of the version before.
-const WITH_ANNEXES: u16 = 5;
+const WITH_PRODUCER_SNAPSHOTS: u16 = 5;
 const OLDEST_VERSION: u16 = 1;
 const CHECKSUM_LEN: usize = 4;
 
@@ -56,8 +57,8 @@ impl CheckpointWriter {
         self.raise_version(log.state_version());
     }
 
-    pub(super) fn add_with(&mut self, annex: &mut Annex, log: &mut PartitionLog) {
-        log.encode_state_with(annex, &mut self.groups);
+    pub(super) fn add_with(&mut self, snapshot: &mut ProducerSnapshot, log: &mut PartitionLog) {
+        log.encode_state_with(snapshot, &mut self.groups);
         self.head.groups += 1;
         self.raise_version(log.state_version());
     }
@@ -79,7 +80,7 @@ impl CheckpointWriter {
     pub(super) fn finish_with(self, inserts: &[Insert]) -> Vec<Bytes> {
         let mut head = BytesMut::new();
         head.put_u64_le(MAGIC);
-        head.put_u16_le(if inserts.is_empty() { self.version } else { WITH_ANNEXES });
+        head.put_u16_le(if inserts.is_empty() { self.version } else { WITH_PRODUCER_SNAPSHOTS });
         head.put_u64_le(self.head.sequence.0);
         head.put_u32_le(self.head.core);
         head.put_u32_le(self.head.groups);
@@ -95,7 +96,7 @@ impl CheckpointWriter {
     }
 }
 
-/// A checkpoint with a verified checksum. Without its annexes, its logs lack their idle producers.
+/// A checkpoint with a verified checksum. Without its producer snapshots, its logs lack their idle producers.
 pub(super) struct Checkpoint {
     pub(super) head: CheckpointHead,
     path: PathBuf,
@@ -109,23 +110,30 @@ pub(super) struct Checkpoint {
 impl Checkpoint {
     pub(super) fn parse(path: &Path, file: &Bytes) -> Result<Self, StorageError> {
         let (head, version, mut reader) = decode_head(file).map_err(unreadable(path))?;
-        let inserts =
-            if version >= WITH_ANNEXES { decode_inserts(&mut reader).map_err(unreadable(path))? } else { Vec::new() };
+        let inserts = if version >= WITH_PRODUCER_SNAPSHOTS {
+            decode_inserts(&mut reader).map_err(unreadable(path))?
+        } else {
+            Vec::new()
+        };
         Ok(Self { head, path: path.to_owned(), version, groups: reader.rest(), inserts, spans: BTreeMap::new() })
     }
 
-    pub(super) fn annex_paths(&self) -> Vec<(AnnexNumber, PathBuf)> {
-        used_bytes(&self.inserts).into_keys().map(|number| (number, self.annex_path(number))).collect()
+    pub(super) fn producer_snapshot_paths(&self) -> Vec<(SnapshotNumber, PathBuf)> {
+        used_bytes(&self.inserts).into_keys().map(|number| (number, self.snapshot_path(number))).collect()
     }
 
-    fn annex_path(&self, number: AnnexNumber) -> PathBuf {
+    fn snapshot_path(&self, number: SnapshotNumber) -> PathBuf {
         self.path.with_file_name(number.file_name())
     }
 
     /// After an error, the checkpoint decodes without the producers of the missing or damaged spans.
-    pub(super) fn add_annex(&mut self, number: AnnexNumber, read: io::Result<Bytes>) -> Result<(), StorageError> {
-        let file = self.annex_path(number);
-        let annex = match read {
+    pub(super) fn add_producer_snapshot(
+        &mut self,
+        number: SnapshotNumber,
+        read: io::Result<Bytes>,
+    ) -> Result<(), StorageError> {
+        let file = self.snapshot_path(number);
+        let snapshot = match read {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(StorageError::FileDamaged {
                     file,
@@ -136,9 +144,9 @@ impl Checkpoint {
         };
 
         let mut outcome = Ok(());
-        for Insert { at, span } in self.inserts.iter().filter(|insert| insert.span.annex == number) {
-            match span.within(&annex) {
-                Ok(bytes) => _ = self.spans.insert(*at, annex.slice_ref(bytes)),
+        for Insert { at, span } in self.inserts.iter().filter(|insert| insert.span.snapshot == number) {
+            match span.within(&snapshot) {
+                Ok(bytes) => _ = self.spans.insert(*at, snapshot.slice_ref(bytes)),
                 Err(error) => outcome = Err(unreadable(&file)(error)),
             }
         }
@@ -193,15 +201,16 @@ impl Checkpoint {
     }
 }
 
-/// Reads a checkpoint's head and verifies it with its annexes, for `thalweg log dump` and `thalweg log verify`.
+/// Reads a checkpoint's head and verifies it with its producer snapshots, for `thalweg log dump` and
+/// `thalweg log verify`.
 ///
 /// # Errors
 /// When the file cannot be read, or is not a whole checkpoint of this version.
 pub fn inspect_checkpoint(path: &Path) -> Result<CheckpointHead, StorageError> {
     let file = Bytes::from(std::fs::read(path).map_err(StorageError::io("read", path))?);
     let mut checkpoint = Checkpoint::parse(path, &file)?;
-    for (number, path) in checkpoint.annex_paths() {
-        checkpoint.add_annex(number, std::fs::read(path).map(Bytes::from))?;
+    for (number, path) in checkpoint.producer_snapshot_paths() {
+        checkpoint.add_producer_snapshot(number, std::fs::read(path).map(Bytes::from))?;
     }
     Ok(checkpoint.head)
 }

@@ -13,12 +13,12 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use self::passes::FirstPass;
-use super::annexes::Annexes;
 use super::checkpoint_file::{Checkpoint, CheckpointHead};
 use super::compaction::Compactor;
 use super::deleter::Deleter;
 use super::direct::DirectBytes;
 use super::owners::{self, Owners};
+use super::producer_snapshots::ProducerSnapshots;
 use super::room::Stalls;
 use super::scrub::Scrubber;
 use super::unlogged::Writer;
@@ -91,7 +91,7 @@ impl Store {
             owners_generation: Cell::new(owners.generation),
             owners_at_start: owners,
             checkpointing: Gate::default(),
-            annexes: Annexes::default(),
+            producer_snapshots: ProducerSnapshots::default(),
             checkpoint_wanted: Signal::default(),
             direct,
             writer: Writer::default(),
@@ -138,10 +138,10 @@ pub(super) async fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<Opti
 }
 
 /// Reports damage only after it has read all others, which a salvage keeps.
-pub(super) async fn read_annexes(disk: &dyn Disk, checkpoint: &mut Checkpoint) -> Result<(), StorageError> {
+pub(super) async fn read_producer_snapshots(disk: &dyn Disk, checkpoint: &mut Checkpoint) -> Result<(), StorageError> {
     let mut outcome = Ok(());
-    for (number, path) in checkpoint.annex_paths() {
-        match checkpoint.add_annex(number, disk.read_file(&path).await) {
+    for (number, path) in checkpoint.producer_snapshot_paths() {
+        match checkpoint.add_producer_snapshot(number, disk.read_file(&path).await) {
             Err(damage @ StorageError::FileDamaged { .. }) => outcome = Err(damage),
             added => added?,
         }
@@ -183,7 +183,7 @@ pub(super) struct Replay {
     failed: BTreeMap<GroupId, String>,
     /// Applied to each stored path as it is decoded. Only a rehoming has any.
     pub(super) renames: Renames,
-    /// A damaged annex costs its producers, instead of the checkpoint. Only for logs that never vote again.
+    /// A damaged producer snapshot costs its producers, instead of the checkpoint. Only for logs that never vote again.
     pub(super) may_lose_producers: bool,
 }
 
@@ -249,7 +249,7 @@ impl Replay {
         let Some(mut file) = read_checkpoint(self.shared.disk.as_ref(), &path).await? else {
             return Ok(WalSequence::ZERO);
         };
-        match read_annexes(self.shared.disk.as_ref(), &mut file).await {
+        match read_producer_snapshots(self.shared.disk.as_ref(), &mut file).await {
             Err(StorageError::FileDamaged { .. }) if self.may_lose_producers => {}
             read => read?,
         }

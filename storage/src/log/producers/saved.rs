@@ -1,4 +1,5 @@
-//! Saves a log's producers in an annex. Checkpoints refer to that annex, and add only the producers that differ from it.
+//! Saves a log's producers in a producer snapshot. Checkpoints refer to that snapshot, and add only the producers that
+//! differ from it.
 
 use std::cell::RefCell;
 
@@ -10,9 +11,9 @@ use thalweg_raft_types::Limit;
 use super::snapshot::{USUAL_ENTRY_BYTES, encode_entry};
 use super::{Entries, PRODUCERS_PER_STEP, ProducerEntry, ProducerState, ProducerUndo};
 use crate::Stride;
-use crate::annex::{Annex, Span};
 use crate::codec::WriteExt as _;
 use crate::log::LogRef;
+use crate::producer_snapshot::{ProducerSnapshot, Span};
 use crate::rope::Rope;
 
 /// Fewer producers are not worth a second file.
@@ -51,13 +52,13 @@ impl Saved {
     }
 }
 
-/// Adds the committed producers to the annex, unless they are few or an earlier annex has most of them.
-pub(crate) async fn save_producers(log: &LogRef, annex: &RefCell<Annex>) {
+/// Adds the committed producers to the snapshot, unless they are few or an earlier snapshot has most of them.
+pub(crate) async fn save_producers(log: &LogRef, snapshot: &RefCell<ProducerSnapshot>) {
     if !Limit::InlineProducers.is_reached(log.borrow().producers.len(), INLINE_PRODUCERS_MAX) {
         return;
     }
     let committed = log.borrow().committed_producers();
-    let is_kept = |saved: &Saved| annex.borrow().may_refer_to(&saved.span) && saved.is_worth_keeping(&committed);
+    let is_kept = |saved: &Saved| snapshot.borrow().may_refer_to(&saved.span) && saved.is_worth_keeping(&committed);
     if log.borrow().producers.saved.as_deref().is_some_and(is_kept) {
         return;
     }
@@ -68,27 +69,32 @@ pub(crate) async fn save_producers(log: &LogRef, annex: &RefCell<Annex>) {
     for (id, entry) in committed.iter() {
         stride.advance().await;
         if entry.transaction_first_offset.is_some() {
-            // It stays in the checkpoint. Nobody could find or abort the transaction of a producer in a lost annex.
+            // It stays in the checkpoint. Nobody could find or abort the transaction of a producer in a lost snapshot.
             entries.remove(&id);
         } else {
             encode_entry(id, entry, &mut encoded);
         }
     }
 
-    let span = annex.borrow_mut().add(encoded.freeze(), entries.len() as u32);
+    let span = snapshot.borrow_mut().add(encoded.freeze(), entries.len() as u32);
     log.borrow_mut().producers.saved = Some(Box::new(Saved { span, entries, repeated: 0 }));
 }
 
 impl ProducerState {
     /// Encodes [`Self::without`] for a checkpoint, as changes of the saved producers if that is possible.
-    pub(in crate::log) fn encode_changes(&mut self, uncommitted: &[ProducerUndo], annex: &mut Annex, out: &mut Rope) {
+    pub(in crate::log) fn encode_changes(
+        &mut self,
+        uncommitted: &[ProducerUndo],
+        snapshot: &mut ProducerSnapshot,
+        out: &mut Rope,
+    ) {
         let committed = self.without(uncommitted);
-        let saved = self.saved.take().filter(|saved| annex.may_refer_to(&saved.span));
+        let saved = self.saved.take().filter(|saved| snapshot.may_refer_to(&saved.span));
         let changes = saved.as_ref().and_then(|saved| saved.changes(&committed, usize::MAX));
         let Some((mut saved, changes)) = saved.zip(changes) else { return committed.encode(out.end()) };
 
         out.end().put_count(saved.entries.len() + changes.len());
-        annex.insert_at(out.len(), saved.span);
+        snapshot.insert_at(out.len(), saved.span);
         changes.iter().for_each(|(id, entry)| encode_entry(*id, entry, out.end()));
 
         saved.repeated += changes.len();

@@ -12,7 +12,7 @@ use super::{CHECKPOINT, OWNERS_SEEN, SALVAGED, WAL, WalId};
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::store::cores::{core_dir, core_named, find_cores, find_missing, has_count, names_in};
-use crate::store::open::{read_annexes, read_checkpoint};
+use crate::store::open::{read_checkpoint, read_producer_snapshots};
 use crate::store::rehome::{staged_cores, staging_in};
 use crate::store::returned::aside;
 use crate::types::WalSequence;
@@ -41,7 +41,7 @@ pub enum Finding {
     #[error("the checkpoint of the write-ahead log is missing")]
     NoCheckpoint,
     #[error("the checkpoint needs {0}, which is missing")]
-    NoAnnex(String),
+    NoProducerSnapshot(String),
     #[error("the checkpoint covers the write-ahead log up to record {found}, and had reached record {expected}")]
     OlderCheckpoint { found: WalSequence, expected: WalSequence },
     #[error("records {first} to {last} are neither in the checkpoint nor in the write-ahead log")]
@@ -335,12 +335,12 @@ async fn check_core(
 /// `names` are the files in the core's directory.
 async fn checkpoint_sequence(disk: &dyn Disk, dir: &Path, names: &[PathBuf]) -> Result<Option<WalSequence>, Unsound> {
     let Some(mut checkpoint) = read_checkpoint(disk, &dir.join(CHECKPOINT)).await? else { return Ok(None) };
-    let mut annexes = checkpoint.annex_paths().into_iter().map(|(number, _)| number.file_name());
-    if let Some(missing) = annexes.find(|annex| names.iter().all(|name| name != Path::new(annex))) {
-        return Err(Finding::NoAnnex(missing).into());
+    let mut producer_snapshots = checkpoint.producer_snapshot_paths().into_iter().map(|(number, _)| number.file_name());
+    if let Some(missing) = producer_snapshots.find(|snapshot| names.iter().all(|name| name != Path::new(snapshot))) {
+        return Err(Finding::NoProducerSnapshot(missing).into());
     }
 
-    read_annexes(disk, &mut checkpoint).await?;
+    read_producer_snapshots(disk, &mut checkpoint).await?;
     Ok(Some(checkpoint.head.sequence))
 }
 

@@ -120,7 +120,8 @@ async fn derive(
     Ok(Some(Owners { generation: stored.generation.max(recorded) + 1, migrated: choose(&holdings, &counts) }))
 }
 
-/// Whether a core's checkpoint has a group that `is_wanted` there. Only one log at a time is in memory, without annexes.
+/// Whether a core's checkpoint has a group that `is_wanted` there. Only one log at a time is in memory, without
+/// producer snapshots.
 async fn is_any_checkpointed(
     disk: &Rc<dyn Disk>,
     cores: &[CoreReport],

@@ -71,19 +71,19 @@ fn a_checkpoint_matches_the_golden_bytes() {
 }
 
 #[test]
-fn a_checkpoint_with_an_annex_matches_the_golden_bytes() {
+fn a_checkpoint_with_a_producer_snapshot_matches_the_golden_bytes() {
     let sim = SimDisk::new(1);
-    let mut running = life::annexes::open(&sim);
+    let mut running = life::producer_snapshots::open(&sim);
     running.store.inner.shared.set_now(NOW);
     let log = running.create(1);
-    // Two blocks, and a short fragment. The second checkpoint adds one producer to those of the annex.
+    // Two blocks, and a short fragment. The second checkpoint adds one producer to those of the producer snapshot.
     for producers in [0..121, 7..8] {
-        life::annexes::write(&mut running, &log, producers);
-        life::annexes::commit(&log);
-        life::annexes::checkpoint(&mut running);
+        life::producer_snapshots::write(&mut running, &log, producers);
+        life::producer_snapshots::commit(&log);
+        life::producer_snapshots::checkpoint(&mut running);
     }
 
-    // The insert's checksum stands for the bytes of the annex.
+    // The insert's checksum stands for the bytes of the producer snapshot.
     let hex: Vec<String> = sim.content(&config().checkpoint_path()).unwrap().chunks(32).map(hex_line).collect();
     assert_eq!(hex.join("\n"), include_str!("golden_checkpoint_v5.hex").trim());
 }

@@ -1,9 +1,9 @@
 //! A store's life cycle: shutdown, removal and producer snapshots.
 
-pub(super) mod annexes;
 mod clocks;
 mod cores;
 mod directories;
+pub(super) mod producer_snapshots;
 mod retention;
 mod space;
 

@@ -186,22 +186,22 @@ fn the_truncation_of_a_file_that_was_filled_after_the_last_record_is_found() {
 }
 
 #[test]
-fn a_missing_annex_costs_only_its_idle_producers() {
+fn a_missing_producer_snapshot_costs_only_its_idle_producers() {
     let sim = SimDisk::new(1);
-    let mut running = life::annexes::open(&sim);
+    let mut running = life::producer_snapshots::open(&sim);
     let log = running.create(1);
     running.store.persist_entry(GroupId(1), golden::transaction_entry(&log, 5000, None));
     for producers in [0..1000, 7..8] {
-        life::annexes::write(&mut running, &log, producers);
-        life::annexes::commit(&log);
-        life::annexes::checkpoint(&mut running);
+        life::producer_snapshots::write(&mut running, &log, producers);
+        life::producer_snapshots::commit(&log);
+        life::producer_snapshots::checkpoint(&mut running);
     }
     drop(running);
     sim.kill();
     assert_eq!(finding(&sim), None);
 
-    remove(&sim, life::annexes::annexes(&sim).remove(0));
-    assert!(matches!(finding(&sim), Some(Finding::NoAnnex(_))));
+    remove(&sim, life::producer_snapshots::producer_snapshots(&sim).remove(0));
+    assert!(matches!(finding(&sim), Some(Finding::NoProducerSnapshot(_))));
 
     block_on(salvage_all(&sim, examined(&sim)));
     assert_eq!(kept(&sim), Some(501));

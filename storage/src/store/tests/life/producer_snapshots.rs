@@ -1,4 +1,4 @@
-//! Checkpoints that leave idle producers in annexes.
+//! Checkpoints that leave idle producers in producer snapshots.
 
 use super::*;
 use crate::log::producers::expire_producers;
@@ -39,7 +39,7 @@ pub(in crate::store) fn checkpoint(running: &mut Running) {
     running.run(store.checkpoint()).unwrap();
 }
 
-pub(in crate::store) fn annexes(sim: &SimDisk) -> Vec<PathBuf> {
+pub(in crate::store) fn producer_snapshots(sim: &SimDisk) -> Vec<PathBuf> {
     let names = block_on(sim.disk().read_dir(Path::new(CORE))).unwrap();
     names
         .iter()
@@ -61,26 +61,26 @@ fn with_idle_producers(sim: &SimDisk) -> (Running, LogRef) {
 fn a_checkpoint_writes_only_the_producers_that_have_changed() {
     let sim = SimDisk::new(1);
     let (mut running, log) = with_idle_producers(&sim);
-    let saved = annexes(&sim);
+    let saved = producer_snapshots(&sim);
     assert_eq!(saved.len(), 1);
 
     write(&mut running, &log, 995..1005);
     commit(&log);
     checkpoint(&mut running);
-    assert_eq!(annexes(&sim), saved);
+    assert_eq!(producer_snapshots(&sim), saved);
     let file = block_on(sim.disk().read_file(&config().checkpoint_path())).unwrap();
     assert!(file.len() < log.borrow().producers().to_bytes().len() / 4, "{}", file.len());
 
     in_one_step(expire_producers(&log, TimestampMs(i64::MAX), 1));
     checkpoint(&mut running);
-    assert_eq!(annexes(&sim).len(), 0);
+    assert_eq!(producer_snapshots(&sim).len(), 0);
 }
 
 #[test]
-fn a_missing_or_damaged_annex_is_named() {
+fn a_missing_or_damaged_producer_snapshot_is_named() {
     let sim = SimDisk::new(1);
     with_idle_producers(&sim).0.close();
-    let path = annexes(&sim).remove(0);
+    let path = producer_snapshots(&sim).remove(0);
     let is_named =
         || matches!(Running::try_open(&sim, config()), Err(StorageError::FileDamaged { file, .. }) if file == path);
 
@@ -109,7 +109,7 @@ fn the_producers_survive_a_crash_at_any_step_of_a_checkpoint() {
             }
             if !random.one_in(5) {
                 checkpoint(&mut running);
-                assert!(annexes(&sim).len() <= logs.len(), "seed {seed}");
+                assert!(producer_snapshots(&sim).len() <= logs.len(), "seed {seed}");
                 continue;
             }
 
@@ -126,11 +126,11 @@ fn the_producers_survive_a_crash_at_any_step_of_a_checkpoint() {
 }
 
 #[test]
-fn a_stop_or_a_hundred_checkpoints_replace_a_rotten_annex() {
+fn a_stop_or_a_hundred_checkpoints_replace_a_rotten_producer_snapshot() {
     for stops in [true, false] {
         let sim = SimDisk::new(1);
         let (mut running, _) = with_idle_producers(&sim);
-        assert!(sim.rot(&annexes(&sim)[0], 100, 1));
+        assert!(sim.rot(&producer_snapshots(&sim)[0], 100, 1));
 
         if stops {
             running.close();
@@ -144,17 +144,17 @@ fn a_stop_or_a_hundred_checkpoints_replace_a_rotten_annex() {
 }
 
 #[test]
-fn a_checkpoint_that_does_not_fit_leaves_no_annex() {
+fn a_checkpoint_that_does_not_fit_leaves_no_producer_snapshot() {
     let sim = SimDisk::new(1);
     with_idle_producers(&sim).0.close();
-    let before = annexes(&sim);
+    let before = producer_snapshots(&sim);
 
     let mut running = open(&sim);
     let capacity_bytes = sim.used_bytes() + sim.content(&before[0]).unwrap().len() as u64 + 100;
     sim.change_faults(|faults| faults.capacity_bytes = Some(capacity_bytes));
     checkpoint(&mut running);
     assert!(running.store.is_disk_full());
-    assert_eq!(annexes(&sim), before);
+    assert_eq!(producer_snapshots(&sim), before);
 }
 
 #[test]

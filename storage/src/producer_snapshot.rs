@@ -1,5 +1,5 @@
-//! The annexes of a checkpoint: files with parts of it that seldom change, and that later checkpoints share. Sans-IO.
-//! Format: `docs/internals/formats/checkpoint.md`.
+//! Producer snapshots: files with the producer state of a core's logs, which later checkpoints share. Sans-IO.
+//! Their names on the drive are `annex-<number>`. Format: `docs/internals/formats/checkpoint.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -12,12 +12,12 @@ const PREFIX: &str = "annex-";
 const INSERT_BYTES: usize = 40;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct AnnexNumber(u64);
+pub(crate) struct SnapshotNumber(u64);
 
-/// Some bytes of an annex.
+/// Some bytes of a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
-    pub(crate) annex: AnnexNumber,
+    pub(crate) snapshot: SnapshotNumber,
     position: usize,
     pub(crate) len: usize,
     pub(crate) producers: u32,
@@ -31,18 +31,18 @@ pub(crate) struct Insert {
     pub(crate) span: Span,
 }
 
-/// The annex of a checkpoint in the making.
-pub(crate) struct Annex {
-    pub(crate) number: AnnexNumber,
+/// The snapshot of a checkpoint in the making.
+pub(crate) struct ProducerSnapshot {
+    pub(crate) number: SnapshotNumber,
     pub(crate) parts: Vec<Bytes>,
     pub(crate) size_bytes: usize,
     /// In rising order.
     pub(crate) inserts: Vec<Insert>,
-    /// The earlier annexes that are durable, and worth keeping.
-    shared: BTreeSet<AnnexNumber>,
+    /// The earlier snapshots that are durable, and worth keeping.
+    shared: BTreeSet<SnapshotNumber>,
 }
 
-impl AnnexNumber {
+impl SnapshotNumber {
     /// Also accepts the temporary name of an interrupted write.
     pub(crate) fn of_file(name: &Path) -> Option<Self> {
         name.file_stem()?.to_str()?.strip_prefix(PREFIX)?.parse().ok().map(Self)
@@ -56,24 +56,24 @@ impl AnnexNumber {
         Self(self.0 + 1)
     }
 
-    /// Each checkpoint takes a number, whether or not it writes an annex.
+    /// Each checkpoint takes a number, whether or not it writes a snapshot.
     pub(crate) const fn checkpoints_since(self, earlier: Self) -> u64 {
         self.0 - earlier.0
     }
 }
 
-impl Annex {
-    pub(crate) const fn new(number: AnnexNumber, shared: BTreeSet<AnnexNumber>) -> Self {
+impl ProducerSnapshot {
+    pub(crate) const fn new(number: SnapshotNumber, shared: BTreeSet<SnapshotNumber>) -> Self {
         Self { number, parts: Vec::new(), size_bytes: 0, inserts: Vec::new(), shared }
     }
 
     pub(crate) fn may_refer_to(&self, span: &Span) -> bool {
-        span.annex == self.number || self.shared.contains(&span.annex)
+        span.snapshot == self.number || self.shared.contains(&span.snapshot)
     }
 
     pub(crate) fn add(&mut self, bytes: Bytes, producers: u32) -> Span {
         let span = Span {
-            annex: self.number,
+            snapshot: self.number,
             position: self.size_bytes,
             len: bytes.len(),
             producers,
@@ -90,8 +90,8 @@ impl Annex {
 }
 
 impl Span {
-    pub(crate) fn within(self, annex: &[u8]) -> Result<&[u8], CodecError> {
-        let bytes = annex.get(self.position..).and_then(|rest| rest.get(..self.len));
+    pub(crate) fn within(self, snapshot: &[u8]) -> Result<&[u8], CodecError> {
+        let bytes = snapshot.get(self.position..).and_then(|rest| rest.get(..self.len));
         let bytes = bytes.ok_or(CodecError::Truncated { what: "annex" })?;
         match crc32c::crc32c(bytes) {
             computed if computed == self.checksum => Ok(bytes),
@@ -100,11 +100,11 @@ impl Span {
     }
 }
 
-/// The bytes that these inserts take from each annex.
-pub(crate) fn used_bytes(inserts: &[Insert]) -> BTreeMap<AnnexNumber, usize> {
+/// The bytes that these inserts take from each snapshot.
+pub(crate) fn used_bytes(inserts: &[Insert]) -> BTreeMap<SnapshotNumber, usize> {
     let mut used = BTreeMap::new();
     for Insert { span, .. } in inserts {
-        *used.entry(span.annex).or_default() += span.len;
+        *used.entry(span.snapshot).or_default() += span.len;
     }
     used
 }
@@ -113,7 +113,7 @@ pub(crate) fn encode_inserts(inserts: &[Insert], out: &mut BytesMut) {
     out.put_count(inserts.len());
     for Insert { at, span } in inserts {
         out.put_u64_le(*at as u64);
-        out.put_u64_le(span.annex.0);
+        out.put_u64_le(span.snapshot.0);
         out.put_u64_le(span.position as u64);
         out.put_u64_le(span.len as u64);
         out.put_u32_le(span.producers);
@@ -126,7 +126,7 @@ pub(crate) fn decode_inserts(reader: &mut Reader) -> Result<Vec<Insert>, CodecEr
     for _ in 0..reader.count(INSERT_BYTES, "inserts")? {
         let at = reader.u64("place of an insert")? as usize;
         let span = Span {
-            annex: AnnexNumber(reader.u64("annex")?),
+            snapshot: SnapshotNumber(reader.u64("annex")?),
             position: reader.u64("position in an annex")? as usize,
             len: reader.u64("length of an insert")? as usize,
             producers: reader.u32("producers of an insert")?,
