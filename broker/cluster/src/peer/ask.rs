@@ -6,50 +6,51 @@ use thalweg_model::config::listeners::HostPort;
 use thalweg_protocol::NodeId;
 
 use super::questions::{self, ask_address};
-use super::{AskError, PeerHost, PeerRequest, PeerResponse};
+use super::{AskError, PeerHost, RequestEnvelope, ResponseEnvelope};
 use crate::question::{Question, Reply};
 
 impl Question {
     /// Non-members may send only `Hello` and `Join`, so the envelope marks these two outside the JSON.
-    fn into_request(self) -> Result<PeerRequest, AskError> {
+    fn into_envelope(self) -> Result<RequestEnvelope, AskError> {
         let text = serde_json::to_vec(&self).map_err(|error| AskError::Malformed(error.to_string()))?.into();
         Ok(match self {
-            Self::Hello => PeerRequest::Hello(text),
-            Self::Join(_) => PeerRequest::Join(text),
-            _ => PeerRequest::Question(text),
+            Self::Hello => RequestEnvelope::Hello(text),
+            Self::Join(_) => RequestEnvelope::Join(text),
+            _ => RequestEnvelope::Member(text),
         })
     }
 
     /// Rejects JSON that does not match the envelope's kind.
-    pub fn from_request(request: &PeerRequest) -> Option<Self> {
-        let (PeerRequest::Hello(text) | PeerRequest::Join(text) | PeerRequest::Question(text)) = request else {
+    pub fn from_envelope(envelope: &RequestEnvelope) -> Option<Self> {
+        let (RequestEnvelope::Hello(text) | RequestEnvelope::Join(text) | RequestEnvelope::Member(text)) = envelope
+        else {
             return None;
         };
         let question = serde_json::from_slice(text).ok()?;
         let fits = match &question {
-            Self::Hello => matches!(request, PeerRequest::Hello(_)),
-            Self::Join(_) => matches!(request, PeerRequest::Join(_)),
-            _ => matches!(request, PeerRequest::Question(_)),
+            Self::Hello => matches!(envelope, RequestEnvelope::Hello(_)),
+            Self::Join(_) => matches!(envelope, RequestEnvelope::Join(_)),
+            _ => matches!(envelope, RequestEnvelope::Member(_)),
         };
         fits.then_some(question)
     }
 }
 
 impl Reply {
-    pub fn into_response(self) -> PeerResponse {
+    pub fn into_envelope(self) -> ResponseEnvelope {
         match serde_json::to_vec(&self) {
-            Ok(text) => PeerResponse::Answer(text.into()),
-            Err(error) => PeerResponse::Refused(error.to_string()),
+            Ok(text) => ResponseEnvelope::Answer(text.into()),
+            Err(error) => ResponseEnvelope::Refused(error.to_string()),
         }
     }
 
-    fn from_response(response: PeerResponse) -> Result<Self, AskError> {
-        match response {
-            PeerResponse::Answer(text) => {
+    fn from_envelope(envelope: ResponseEnvelope) -> Result<Self, AskError> {
+        match envelope {
+            ResponseEnvelope::Answer(text) => {
                 serde_json::from_slice(&text).map_err(|error| AskError::Malformed(error.to_string()))
             }
-            PeerResponse::Refused(why) => Ok(Self::Refused(why)),
-            PeerResponse::Busy => Err(AskError::Busy),
+            ResponseEnvelope::Refused(why) => Ok(Self::Refused(why)),
+            ResponseEnvelope::Busy => Err(AskError::Busy),
         }
     }
 }
@@ -69,7 +70,7 @@ pub async fn ask_question(
         Question::Vouch(_) | Question::Mark(_) => host.peers().counterpart(node),
         _ => thalweg_model::CoreId::FIRST,
     };
-    Reply::from_response(questions::ask_core(host, node, core, question.into_request()?, time_max).await?)
+    Reply::from_envelope(questions::ask_core(host, node, core, question.into_envelope()?, time_max).await?)
 }
 
 /// Sends a request to a node whose id is not known yet.
@@ -79,7 +80,7 @@ pub(crate) async fn ask_question_at(
     question: Question,
     time_max: Duration,
 ) -> Result<Reply, AskError> {
-    Reply::from_response(ask_address(host, address.to_string(), question.into_request()?, time_max).await?)
+    Reply::from_envelope(ask_address(host, address.to_string(), question.into_envelope()?, time_max).await?)
 }
 
 #[cfg(test)]
@@ -92,10 +93,10 @@ mod tests {
 
     #[test]
     fn the_date_has_its_documented_bytes() {
-        assert_eq!(Question::Date.into_request(), Ok(PeerRequest::Question(r#""date""#.into())));
+        assert_eq!(Question::Date.into_envelope(), Ok(RequestEnvelope::Member(r#""date""#.into())));
 
-        let response = PeerResponse::Answer(r#"{"date":1800000000000}"#.into());
-        assert_eq!(Reply::from_response(response), Ok(Reply::Date(1_800_000_000_000)));
+        let envelope = ResponseEnvelope::Answer(r#"{"date":1800000000000}"#.into());
+        assert_eq!(Reply::from_envelope(envelope), Ok(Reply::Date(1_800_000_000_000)));
     }
 
     #[test]
@@ -103,16 +104,18 @@ mod tests {
         let generation = Generation::default();
         let joining = Joining { node_id: 1, directory_id: Uuid::nil(), address: "a:1".into(), generation };
         for question in [Question::Hello, Question::Join(joining), Question::Propose(Vec::new())] {
-            let request = question.clone().into_request();
-            assert_eq!(request.as_ref().ok().and_then(Question::from_request), Some(question.clone()));
-            let Ok(PeerRequest::Hello(text) | PeerRequest::Join(text) | PeerRequest::Question(text)) = request else {
+            let envelope = question.clone().into_envelope();
+            assert_eq!(envelope.as_ref().ok().and_then(Question::from_envelope), Some(question.clone()));
+            let Ok(RequestEnvelope::Hello(text) | RequestEnvelope::Join(text) | RequestEnvelope::Member(text)) =
+                envelope
+            else {
                 panic!("{question:?}");
             };
             // A stranger may say hello; what is more must not come under that name.
-            let disguised = Question::from_request(&PeerRequest::Hello(text.clone()));
+            let disguised = Question::from_envelope(&RequestEnvelope::Hello(text.clone()));
             assert_eq!(disguised.is_some(), question == Question::Hello);
-            assert_eq!(Question::from_request(&PeerRequest::Kafka(text)), None);
+            assert_eq!(Question::from_envelope(&RequestEnvelope::Kafka(text)), None);
         }
-        assert_eq!(Question::from_request(&PeerRequest::Question(bytes::Bytes::from_static(b"{"))), None);
+        assert_eq!(Question::from_envelope(&RequestEnvelope::Member(bytes::Bytes::from_static(b"{"))), None);
     }
 }

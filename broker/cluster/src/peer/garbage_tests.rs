@@ -10,10 +10,10 @@ use thalweg_raft_types::GroupId;
 use thalweg_replica::replication::Request;
 use thalweg_replica::replication::segment_transfers::PieceRequest;
 
+use crate::peer::envelope::{RequestEnvelope, ResponseEnvelope};
 use crate::peer::frame::tests::{append, batch};
 use crate::peer::frame::{self, Frame, HEAD_BYTES, Head, Kind};
 use crate::peer::handshake::{self, Answer, Call};
-use crate::peer::request::{PeerRequest, PeerResponse};
 
 const SEED: u64 = 0x7065_6572;
 const ROUNDS: usize = 20_000;
@@ -58,8 +58,8 @@ fn damaged_frames_are_refused_and_what_is_whole_is_understood() {
     let frames = [
         frame::raft(&messages).concat(),
         frame::raft(&[(GroupId(6), append(9, &[]))]).concat(),
-        frame::plain(Kind::Request, 7, PeerRequest::Replica(Request::Piece(piece)).encode()).concat(),
-        frame::plain(Kind::Response, 7, PeerResponse::Refused("no".into()).encode()).concat(),
+        frame::plain(Kind::Request, 7, RequestEnvelope::Replica(Request::Piece(piece)).encode()).concat(),
+        frame::plain(Kind::Response, 7, ResponseEnvelope::Refused("no".into()).encode()).concat(),
         frame::plain(Kind::Pulse, 0, Vec::new()).concat(),
     ];
     let (mut understood, mut mended) = (0, 0);
@@ -76,8 +76,8 @@ fn damaged_frames_are_refused_and_what_is_whole_is_understood() {
             mend(&mut damaged, if whole[12] == Kind::Raft as u8 { whole.len() } else { usize::MAX });
             mended += 1;
             match read(&damaged) {
-                Some(Frame::Request(_, body)) => drop(PeerRequest::decode(body)),
-                Some(Frame::Response(_, body)) => drop(PeerResponse::decode(body)),
+                Some(Frame::Request(_, body)) => drop(RequestEnvelope::decode(body)),
+                Some(Frame::Response(_, body)) => drop(ResponseEnvelope::decode(body)),
                 Some(_) => {}
                 None => continue,
             }

@@ -9,7 +9,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, RaftError};
 use thalweg_raft_types::GroupId;
 
-use super::{Asker, PeerRequest, PeerResponse, PeerState, Peers, ServiceConnection};
+use super::{Asker, PeerState, Peers, RequestEnvelope, ResponseEnvelope, ServiceConnection};
 use crate::host::NodeHost;
 
 /// A core as the end of connections between nodes.
@@ -34,7 +34,7 @@ pub trait PeerHost: NodeHost {
     /// Messages from this peer may have been lost.
     fn peer_missed(&self, node: NodeId);
 
-    fn answer(&self, asker: Asker, request: PeerRequest) -> impl Future<Output = PeerResponse>;
+    fn answer(&self, asker: Asker, request: RequestEnvelope) -> impl Future<Output = ResponseEnvelope>;
 
     /// Admits the connection of another node's service, which acts for this user. The error is a passing reason.
     fn admit_service(&self, name: &str, principal: Principal, address: SocketAddr) -> Result<Self::Service, String>;

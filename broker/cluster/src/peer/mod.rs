@@ -3,7 +3,7 @@
 //! A core opens its own connection, a *lane*, to each peer core that it sends to. Raft responses use the peer's lane in
 //! the other direction. Responses to requests return on the request's connection.
 //!
-//! - `handshake`, `frame` and `request` are the encodings. `wire` reads them from a socket.
+//! - `handshake`, `frame` and `envelope` are the encodings. `wire` reads them from a socket.
 //! - `dial`, `lane` and `outbox` are the outbound side. `questions` tracks pending requests, and `ask` sends
 //!   those of [`crate::question`].
 //! - `route` chooses the lane for a peer with another number of cores.
@@ -17,6 +17,7 @@ mod accept;
 mod ask;
 mod callers;
 mod dial;
+mod envelope;
 mod frame;
 #[cfg(test)]
 mod garbage_tests;
@@ -28,7 +29,6 @@ mod outbox;
 pub mod pulse;
 pub mod questions;
 mod recent_lines;
-mod request;
 mod route;
 mod secret;
 mod secure;
@@ -56,13 +56,13 @@ pub use self::accept::{ServiceConnection, run_accept};
 pub use self::ask::ask_question;
 pub(crate) use self::ask::ask_question_at;
 use self::callers::Callers;
+pub use self::envelope::{PIECE_MAX_BYTES, RequestEnvelope, ResponseEnvelope};
 use self::handshake::{Facts, VERSIONS};
 pub use self::host::PeerHost;
 use self::lane::Lane;
 pub use self::liveness::{Life, Liveness, PeerState};
 pub use self::questions::AskError;
 use self::recent_lines::RecentLines;
-pub use self::request::{PIECE_MAX_BYTES, PeerRequest, PeerResponse};
 use self::send_memory::LaneShare;
 pub use self::send_memory::SendMemory;
 pub use self::serve::Asker;

@@ -15,9 +15,9 @@ use thalweg_reactor::within;
 
 use super::LOGGER;
 use super::dial::{CallError, call};
+use super::envelope::{RequestEnvelope, ResponseEnvelope};
 use super::frame::{self, Frame, FrameError, Kind};
 use super::handshake::Purpose;
-use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Progress, Wire};
 use crate::generations::Subject;
 use crate::peer::PeerHost;
@@ -92,9 +92,9 @@ pub(super) async fn receive(wire: &mut Wire, progress: &Progress) -> Result<Fram
 pub async fn ask(
     host: &impl PeerHost,
     to: NodeId,
-    request: PeerRequest,
+    request: RequestEnvelope,
     time_max: Duration,
-) -> Result<PeerResponse, AskError> {
+) -> Result<ResponseEnvelope, AskError> {
     ask_core(host, to, CoreId::FIRST, request, time_max).await
 }
 
@@ -103,9 +103,9 @@ pub async fn ask_core(
     host: &impl PeerHost,
     to: NodeId,
     target: CoreId,
-    request: PeerRequest,
+    request: RequestEnvelope,
     time_max: Duration,
-) -> Result<PeerResponse, AskError> {
+) -> Result<ResponseEnvelope, AskError> {
     // The peer would close the lane, with all other messages on it.
     let body = request.encode();
     let size_bytes: usize = body.iter().map(Bytes::len).sum();
@@ -130,9 +130,9 @@ pub async fn ask_owner(
     host: &impl PeerHost,
     to: NodeId,
     group: GroupId,
-    request: PeerRequest,
+    request: RequestEnvelope,
     time_max: Duration,
-) -> Result<PeerResponse, AskError> {
+) -> Result<ResponseEnvelope, AskError> {
     if !host.node().generations.may_send(Subject::of(group)) {
         return Err(AskError::Busy);
     }
@@ -143,9 +143,9 @@ pub async fn ask_owner(
 pub async fn ask_address(
     host: &impl PeerHost,
     address: String,
-    request: PeerRequest,
+    request: RequestEnvelope,
     time_max: Duration,
-) -> Result<PeerResponse, AskError> {
+) -> Result<ResponseEnvelope, AskError> {
     let asked = async {
         let between = (host.core_id().0, CoreId::FIRST.0);
         let called = call(&host.peers().inner, address.clone(), Purpose::Question, between).await;
@@ -171,9 +171,9 @@ pub(crate) async fn answers_at_its_address(host: &impl PeerHost, node: NodeId, t
     called.and_then(Result::ok).is_some_and(|(_, facts)| facts.id() == node)
 }
 
-fn understood(body: Bytes) -> Result<PeerResponse, AskError> {
-    match PeerResponse::decode(body) {
-        Ok(PeerResponse::Busy) => Err(AskError::Busy),
+fn understood(body: Bytes) -> Result<ResponseEnvelope, AskError> {
+    match ResponseEnvelope::decode(body) {
+        Ok(ResponseEnvelope::Busy) => Err(AskError::Busy),
         Ok(response) => Ok(response),
         Err(error) => Err(AskError::Malformed(FrameError::to_string(&error))),
     }

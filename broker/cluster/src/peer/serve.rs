@@ -18,9 +18,9 @@ use thalweg_transport::{TlsSession, Transport};
 
 use super::LOGGER;
 use super::callers::{Caller, LaneEnds, Opening, size_of_reply};
+use super::envelope::{RequestEnvelope, ResponseEnvelope};
 use super::frame::{self, Frame, FrameError, Head, Kind};
 use super::handshake::Facts;
-use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Wire};
 use super::{Life, route};
 use crate::generations::Subject;
@@ -47,7 +47,8 @@ pub(super) struct Arrival {
 pub struct Asker {
     pub node: NodeId,
     pub life: Life,
-    /// Whether it belongs to this node's cluster. Others ask [`PeerRequest::Hello`] and [`PeerRequest::Join`] only.
+    /// Whether it belongs to this node's cluster. Others may send only [`RequestEnvelope::Hello`] and
+    /// [`RequestEnvelope::Join`].
     pub is_member: bool,
     /// The generation of its metadata.
     pub generation: Generation,
@@ -166,7 +167,7 @@ async fn take_frame(host: &impl PeerHost, caller: &Rc<Caller>, wire: &mut Wire) 
     match frame {
         Frame::Pulse => Ok(()),
         Frame::Raft(messages) => take_messages(host, caller, messages).await,
-        Frame::Request(id, body) => answer(host, caller, id, PeerRequest::decode(body)?),
+        Frame::Request(id, body) => answer(host, caller, id, RequestEnvelope::decode(body)?),
         Frame::Response(..) => Err(Closed::Answer),
     }
 }
@@ -252,12 +253,12 @@ fn is_in_order(stepped: Result<(), RaftError>) -> Result<(), RaftError> {
 }
 
 /// Handles a request. Responses return on the same connection, in order of completion.
-fn answer(host: &impl PeerHost, caller: &Rc<Caller>, id: u64, request: PeerRequest) -> Result<(), Closed> {
+fn answer(host: &impl PeerHost, caller: &Rc<Caller>, id: u64, request: RequestEnvelope) -> Result<(), Closed> {
     if request.is_for_members() && !caller.is_kin {
         return Err(Closed::Stranger);
     }
     if caller.answering.get() >= PEER_ANSWERING_MAX {
-        caller.reply(frame::plain(Kind::Response, id, PeerResponse::Busy.encode()));
+        caller.reply(frame::plain(Kind::Response, id, ResponseEnvelope::Busy.encode()));
         return Ok(());
     }
     caller.answering.set(caller.answering.get() + 1);

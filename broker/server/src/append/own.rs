@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use thalweg_cluster::peer::questions::ask_owner;
-use thalweg_cluster::peer::{AskError, PeerRequest, PeerResponse};
+use thalweg_cluster::peer::{AskError, RequestEnvelope, ResponseEnvelope};
 use thalweg_model::metadata::Topic;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::header::parse_head;
@@ -39,10 +39,10 @@ pub(crate) async fn append(core: &Core, topic: &Topic, index: PartitionIndex, re
     if leader == core.shared.config.node_id {
         return append_here(core, info.group, records).await;
     }
-    let request = PeerRequest::Kafka(encode(topic.id, index, records).ok_or(ErrorCode::MessageTooLarge)?);
+    let request = RequestEnvelope::Kafka(encode(topic.id, index, records).ok_or(ErrorCode::MessageTooLarge)?);
     match ask_owner(core, leader, info.group, request, ANSWER_TIME_MAX).await {
-        Ok(PeerResponse::Answer(answer)) => decode(answer),
-        Ok(PeerResponse::Refused(_) | PeerResponse::Busy) => Err(ErrorCode::NotLeaderOrFollower),
+        Ok(ResponseEnvelope::Answer(answer)) => decode(answer),
+        Ok(ResponseEnvelope::Refused(_) | ResponseEnvelope::Busy) => Err(ErrorCode::NotLeaderOrFollower),
         Err(AskError::TimedOut(_) | AskError::Broken) => Err(ErrorCode::NetworkException),
         Err(_) => Err(ErrorCode::LeaderNotAvailable),
     }
@@ -54,10 +54,10 @@ async fn append_here(core: &Core, group: GroupId, records: Bytes) -> Result<(), 
 }
 
 /// Handles the request that [`append`] sends from a peer.
-pub(crate) async fn answer(core: &Core, mut request: Bytes) -> PeerResponse {
+pub(crate) async fn answer(core: &Core, mut request: Bytes) -> ResponseEnvelope {
     let head = parse_head(&mut request).ok().filter(|head| head.known_api() == Some(ApiKey::Produce));
     let Some(body) = head.and_then(|head| ProduceBody::read(&request, head.api_version).ok()) else {
-        return PeerResponse::Refused("expected a valid Produce request".to_owned());
+        return ResponseEnvelope::Refused("expected a valid Produce request".to_owned());
     };
     let mut response = ProduceResponse::default();
     for topic in body.topics {
@@ -76,8 +76,8 @@ pub(crate) async fn answer(core: &Core, mut request: Bytes) -> PeerResponse {
         response.responses.push(answer);
     }
     match encode_response(0, VERSION, &response) {
-        Ok(frame) => PeerResponse::Answer(frame.slice(SIZE_BYTES..)),
-        Err(error) => PeerResponse::Refused(error.to_string()),
+        Ok(frame) => ResponseEnvelope::Answer(frame.slice(SIZE_BYTES..)),
+        Err(error) => ResponseEnvelope::Refused(error.to_string()),
     }
 }
 

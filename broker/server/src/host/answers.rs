@@ -5,7 +5,7 @@ use thalweg_cluster::balance::report::answer_as_balancer;
 use thalweg_cluster::controller::{ControllerError, deletions, propose, publish, recovery};
 use thalweg_cluster::leadership::{elections, last_resort, leaders};
 use thalweg_cluster::membership::{join, lost_majority, voters};
-use thalweg_cluster::peer::{PeerRequest, PeerResponse};
+use thalweg_cluster::peer::{RequestEnvelope, ResponseEnvelope};
 use thalweg_cluster::question::{Question, Reply};
 use thalweg_model::CoreId;
 use thalweg_model::metadata::{ClusterLevel, Generation};
@@ -19,16 +19,16 @@ use crate::cores::Core;
 
 impl Core {
     /// Decodes a peer's JSON request, handles it and encodes the response.
-    pub(crate) async fn answer_request(&self, request: &PeerRequest, sender: Generation) -> PeerResponse {
-        let Some(question) = Question::from_request(request) else {
-            return PeerResponse::Refused("unknown or malformed request".to_owned());
+    pub(crate) async fn answer_request(&self, envelope: &RequestEnvelope, sender: Generation) -> ResponseEnvelope {
+        let Some(question) = Question::from_envelope(envelope) else {
+            return ResponseEnvelope::Refused("unknown or malformed request".to_owned());
         };
         // `recovery::hear` must first pardon the kept node.
         let is_early = matches!(question, Question::Runs { .. }) && sender > self.shared.generations.heard();
         if is_early || !self.shared.generations.accepts(question.subject(), sender) {
-            return PeerResponse::Busy;
+            return ResponseEnvelope::Busy;
         }
-        self.clone().answer_question(question).await.into_response()
+        self.clone().answer_question(question).await.into_envelope()
     }
 
     /// Handles a peer's request on the core that received it.
@@ -63,9 +63,9 @@ impl Core {
                 self.shared.note_spaces(&spaces);
                 Reply::Load(measure_load(&self).await)
             }
-            Question::Admin(request) => {
+            Question::Admin(envelope) => {
                 let asked =
-                    self.on(CoreId::FIRST, move |core| async move { answer_as_balancer(&core, &request).await });
+                    self.on(CoreId::FIRST, move |core| async move { answer_as_balancer(&core, &envelope).await });
                 asked.await.ok().flatten().map_or(Reply::NotController, Reply::Admin)
             }
             Question::Place(placing) => {

@@ -9,7 +9,7 @@ use thalweg_cluster::controller::recovery::Subject;
 use thalweg_cluster::controller::{GROUP, propose, snapshot};
 use thalweg_cluster::leadership::{last_resort, leaders};
 use thalweg_cluster::peer::questions::ask_owner;
-use thalweg_cluster::peer::{PeerRequest, PeerResponse, ask_question};
+use thalweg_cluster::peer::{RequestEnvelope, ResponseEnvelope, ask_question};
 use thalweg_cluster::question::transactions::TxnMarker;
 use thalweg_cluster::question::{Question, Reply};
 use thalweg_coordinator::transaction::{OpenTransaction, TransactionStatus};
@@ -148,10 +148,10 @@ impl ReplicaHost for Core {
     }
 
     async fn request(&self, node: NodeId, request: Request) -> Result<Bytes, Unanswered> {
-        match ask_owner(self, node, request.group(), PeerRequest::Replica(request), PIECE_ANSWER_TIME_MAX).await {
-            Ok(PeerResponse::Answer(bytes)) => Ok(bytes),
-            Ok(PeerResponse::Refused(why)) => Err(Unanswered::Refused(why)),
-            Ok(PeerResponse::Busy) => Err(Unanswered::Busy),
+        match ask_owner(self, node, request.group(), RequestEnvelope::Replica(request), PIECE_ANSWER_TIME_MAX).await {
+            Ok(ResponseEnvelope::Answer(bytes)) => Ok(bytes),
+            Ok(ResponseEnvelope::Refused(why)) => Err(Unanswered::Refused(why)),
+            Ok(ResponseEnvelope::Busy) => Err(Unanswered::Busy),
             Err(error) => Err(Unanswered::Failed(error.to_string())),
         }
     }

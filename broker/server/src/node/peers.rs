@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use thalweg_cluster::controller::recovery::{self, Subject};
 use thalweg_cluster::controller::{GROUP, snapshot};
-use thalweg_cluster::peer::{Asker, PeerRequest, PeerResponse, PeerState, Peers, ServiceConnection};
+use thalweg_cluster::peer::{Asker, PeerState, Peers, RequestEnvelope, ResponseEnvelope, ServiceConnection};
 use thalweg_cluster::{LocalNode, NodeHost, PeerHost};
 use thalweg_model::CoreId;
 use thalweg_model::metadata::Generation;
@@ -90,18 +90,18 @@ impl PeerHost for Core {
     }
 
     /// Handles a peer's request on the core that received it.
-    async fn answer(&self, asker: Asker, request: PeerRequest) -> PeerResponse {
+    async fn answer(&self, asker: Asker, request: RequestEnvelope) -> ResponseEnvelope {
         let subject = match &request {
-            PeerRequest::Replica(request) => Subject::of(request.group()),
+            RequestEnvelope::Replica(request) => Subject::of(request.group()),
             _ => Subject::Partitions,
         };
         match request {
-            PeerRequest::Hello(_) | PeerRequest::Join(_) | PeerRequest::Question(_) => {
+            RequestEnvelope::Hello(_) | RequestEnvelope::Join(_) | RequestEnvelope::Member(_) => {
                 self.answer_request(&request, asker.generation).await
             }
-            _ if !self.shared.generations.accepts(subject, asker.generation) => PeerResponse::Busy,
-            PeerRequest::Replica(request) => self.answer_for_replica(asker.node, request).await,
-            PeerRequest::Kafka(request) => own::answer(self, request).await,
+            _ if !self.shared.generations.accepts(subject, asker.generation) => ResponseEnvelope::Busy,
+            RequestEnvelope::Replica(request) => self.answer_for_replica(asker.node, request).await,
+            RequestEnvelope::Kafka(request) => own::answer(self, request).await,
         }
     }
 }

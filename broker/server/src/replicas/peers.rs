@@ -1,7 +1,7 @@
 //! The input from peers that concerns a core's replicas, and a core's view of their leaders.
 
 use thalweg_cluster::leadership::leaders;
-use thalweg_cluster::peer::{PeerResponse, PeerState};
+use thalweg_cluster::peer::{PeerState, ResponseEnvelope};
 use thalweg_messages::admin::RefusingPartition;
 use thalweg_model::metadata::PartitionInfo;
 use thalweg_protocol::NodeId;
@@ -22,11 +22,11 @@ impl Core {
     }
 
     /// Serves a peer's request for bytes of a replica, on the core that owns it.
-    pub(crate) async fn answer_for_replica(&self, asker: NodeId, request: Request) -> PeerResponse {
+    pub(crate) async fn answer_for_replica(&self, asker: NodeId, request: Request) -> ResponseEnvelope {
         let answer =
             self.on(self.owner(request.group()), move |core| async move { request.answer(&core, asker).await });
         let answer = answer.await.unwrap_or_else(|stopping| Err(stopping.to_string()));
-        answer.map_or_else(PeerResponse::Refused, PeerResponse::Answer)
+        answer.map_or_else(ResponseEnvelope::Refused, ResponseEnvelope::Answer)
     }
 
     /// Partitions that this core leads, and that refuse records with acks=all or let them time out.

@@ -2,21 +2,21 @@
 
 use bytes::Bytes;
 use thalweg_cluster::peer::questions::{self, ask_core};
-use thalweg_cluster::peer::{AskError, PeerRequest, PeerResponse};
+use thalweg_cluster::peer::{AskError, RequestEnvelope, ResponseEnvelope};
 
 use super::*;
 
 const TIME_MAX: Duration = Duration::from_secs(30);
 
-fn hello() -> PeerRequest {
-    PeerRequest::Hello(Bytes::from_static(b"{}"))
+fn hello() -> RequestEnvelope {
+    RequestEnvelope::Hello(Bytes::from_static(b"{}"))
 }
 
-fn ask(from: &TestNode, to: NodeId) -> Result<PeerResponse, AskError> {
+fn ask(from: &TestNode, to: NodeId) -> Result<ResponseEnvelope, AskError> {
     from.on(0, move |core| async move { questions::ask(&core, to, hello(), TIME_MAX).await })
 }
 
-fn ask_address(from: &TestNode, address: String) -> Result<PeerResponse, AskError> {
+fn ask_address(from: &TestNode, address: String) -> Result<ResponseEnvelope, AskError> {
     from.on(0, move |core| async move { questions::ask_address(&core, address, hello(), TIME_MAX).await })
 }
 
@@ -31,11 +31,11 @@ fn nodes_of_different_sizes_find_each_other_and_answer_on_every_core() {
             // More cores than it has are taken as those that it has.
             let answer =
                 from.on(core, move |core| async move { ask_core(&core, to, CoreId(asked), hello(), TIME_MAX).await });
-            assert!(matches!(answer, Ok(PeerResponse::Refused(_))), "{answer:?}");
+            assert!(matches!(answer, Ok(ResponseEnvelope::Refused(_))), "{answer:?}");
         }
     }
     let answer = ask_address(&nodes[0], nodes[2].address());
-    assert!(matches!(answer, Ok(PeerResponse::Refused(_))), "{answer:?}");
+    assert!(matches!(answer, Ok(ResponseEnvelope::Refused(_))), "{answer:?}");
     let mut series = crate::metrics::Series::default();
     crate::scrape::cluster::report(&mut series, &nodes[0].shared.figures);
     let metrics = series.into_text();

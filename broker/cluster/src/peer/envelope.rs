@@ -1,4 +1,4 @@
-//! The encoding of peer requests and responses.
+//! The envelopes of peer requests and responses, and their encoding.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_model::limits::PEER_ANSWER_MAX_BYTES;
@@ -22,24 +22,24 @@ const PIECE_HEAD_BYTES: usize = 8 + 8 + 8 + 4;
 pub const PIECE_MAX_BYTES: u32 = 4 << 20;
 const _: () = assert!(thalweg_model::limits::PIECE_BYTES <= PIECE_MAX_BYTES);
 
-/// A request to a peer. `cluster::question` defines the payloads of the first three variants.
+/// A request to a peer, as it travels. [`crate::requests`] defines the payloads of the first three variants.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum PeerRequest {
+pub enum RequestEnvelope {
     /// Get the node's identity. Open to non-members.
     Hello(Bytes),
     /// Join the cluster. Open to non-members.
     Join(Bytes),
     /// A request between members, such as controller commands or leader notices.
-    Question(Bytes),
+    Member(Bytes),
     /// A complete Kafka request: a Produce with records that the sending node generated.
     Kafka(Bytes),
     /// Get a piece of a segment transfer's file, of at most [`PIECE_MAX_BYTES`], or a range of a log.
     Replica(Request),
 }
 
-/// A peer's response.
+/// A peer's response, as it travels.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum PeerResponse {
+pub enum ResponseEnvelope {
     /// The payload, whose format depends on the request.
     Answer(Bytes),
     /// A one-line reason. The request had no effect.
@@ -48,7 +48,7 @@ pub enum PeerResponse {
     Busy,
 }
 
-impl PeerRequest {
+impl RequestEnvelope {
     /// Whether only cluster members may send this request.
     pub(super) fn is_for_members(&self) -> bool {
         !matches!(self, Self::Hello(_) | Self::Join(_))
@@ -58,7 +58,7 @@ impl PeerRequest {
         let (tag, text) = match self {
             Self::Hello(text) => (1, text),
             Self::Join(text) => (2, text),
-            Self::Question(text) => (3, text),
+            Self::Member(text) => (3, text),
             Self::Kafka(request) => (4, request),
             Self::Replica(Request::Piece(piece)) => (5, encode_piece(&piece)),
             Self::Replica(Request::Range(range)) => (6, encode_range(&range)),
@@ -70,7 +70,7 @@ impl PeerRequest {
         Ok(match take_tag(&mut body)? {
             1 => Self::Hello(body),
             2 => Self::Join(body),
-            3 => Self::Question(body),
+            3 => Self::Member(body),
             4 => Self::Kafka(body),
             5 => Self::Replica(Request::Piece(decode_piece(body)?)),
             6 => Self::Replica(Request::Range(decode_range(body)?)),
@@ -117,7 +117,7 @@ fn is_plain(name: &str) -> bool {
     !matches!(name, "." | "..") && !name.contains(['/', '\\', '\0'])
 }
 
-impl PeerResponse {
+impl ResponseEnvelope {
     /// An answer that exceeds a frame becomes a refusal. The asker would otherwise close its lane.
     pub(super) fn encode(self) -> Vec<Bytes> {
         match self {
@@ -156,8 +156,8 @@ mod tests {
 
     use super::*;
 
-    fn piece(file: &str, length: u32) -> PeerRequest {
-        PeerRequest::Replica(Request::Piece(PieceRequest {
+    fn piece(file: &str, length: u32) -> RequestEnvelope {
+        RequestEnvelope::Replica(Request::Piece(PieceRequest {
             group: GroupId(7),
             transfer: 9,
             file: file.to_owned(),
@@ -170,11 +170,11 @@ mod tests {
     fn what_is_asked_and_answered_comes_out_as_it_went_in() {
         let text = Bytes::from_static(b"{}");
         let requests = [
-            PeerRequest::Hello(text.clone()),
-            PeerRequest::Join(text.clone()),
-            PeerRequest::Question(text.clone()),
-            PeerRequest::Kafka(Bytes::new()),
-            PeerRequest::Replica(Request::Range(RangeRequest {
+            RequestEnvelope::Hello(text.clone()),
+            RequestEnvelope::Join(text.clone()),
+            RequestEnvelope::Member(text.clone()),
+            RequestEnvelope::Kafka(Bytes::new()),
+            RequestEnvelope::Replica(Request::Range(RangeRequest {
                 group: GroupId(7),
                 incarnation: Incarnation(3),
                 range: text.clone(),
@@ -182,22 +182,23 @@ mod tests {
             piece("00000000000000000000.log", PIECE_MAX_BYTES),
         ];
         for request in requests {
-            assert_eq!(PeerRequest::decode(request.clone().encode().concat().into()).unwrap(), request);
+            assert_eq!(RequestEnvelope::decode(request.clone().encode().concat().into()).unwrap(), request);
         }
-        for response in [PeerResponse::Answer(text), PeerResponse::Refused("no".into()), PeerResponse::Busy] {
-            assert_eq!(PeerResponse::decode(response.clone().encode().concat().into()).unwrap(), response);
+        for response in [ResponseEnvelope::Answer(text), ResponseEnvelope::Refused("no".into()), ResponseEnvelope::Busy]
+        {
+            assert_eq!(ResponseEnvelope::decode(response.clone().encode().concat().into()).unwrap(), response);
         }
     }
 
     #[test]
     fn an_answer_that_exceeds_a_frame_arrives_as_a_refusal() {
         let arrival = |size_bytes| {
-            let body = PeerResponse::Answer(vec![0; size_bytes].into()).encode().concat();
+            let body = ResponseEnvelope::Answer(vec![0; size_bytes].into()).encode().concat();
             assert!(body.len() <= PEER_ANSWER_MAX_BYTES);
-            PeerResponse::decode(body.into()).unwrap()
+            ResponseEnvelope::decode(body.into()).unwrap()
         };
-        assert!(matches!(arrival(PEER_ANSWER_MAX_BYTES - 1), PeerResponse::Answer(_)));
-        assert!(matches!(arrival(PEER_ANSWER_MAX_BYTES), PeerResponse::Refused(why) if why.contains("exceeds")));
+        assert!(matches!(arrival(PEER_ANSWER_MAX_BYTES - 1), ResponseEnvelope::Answer(_)));
+        assert!(matches!(arrival(PEER_ANSWER_MAX_BYTES), ResponseEnvelope::Refused(why) if why.contains("exceeds")));
     }
 
     #[test]
@@ -205,19 +206,19 @@ mod tests {
         let request =
             RangeRequest { group: GroupId(7), incarnation: Incarnation(3), range: Bytes::from_static(b"range") };
         let golden = b"\x06\x07\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0range";
-        assert_eq!(PeerRequest::Replica(Request::Range(request)).encode().concat(), golden);
+        assert_eq!(RequestEnvelope::Replica(Request::Range(request)).encode().concat(), golden);
     }
 
     #[test]
     fn files_elsewhere_and_absurd_lengths_are_not_asked_for() {
         for bad in [piece("", 1), piece("..", 1), piece("../a", 1), piece("/etc/passwd", 1), piece("a", u32::MAX)] {
-            assert!(PeerRequest::decode(bad.encode().concat().into()).is_err());
+            assert!(RequestEnvelope::decode(bad.encode().concat().into()).is_err());
         }
         let long = piece(&"a".repeat(FILE_NAME_MAX_BYTES + 1), 1);
-        assert!(PeerRequest::decode(long.encode().concat().into()).is_err());
+        assert!(RequestEnvelope::decode(long.encode().concat().into()).is_err());
         for bad in [&b""[..], b"\x00", b"\x06short", b"\x07abc", b"\x05short"] {
-            assert!(PeerRequest::decode(Bytes::from_static(bad)).is_err());
+            assert!(RequestEnvelope::decode(Bytes::from_static(bad)).is_err());
         }
-        assert!(PeerResponse::decode(Bytes::from_static(b"\x09")).is_err());
+        assert!(ResponseEnvelope::decode(Bytes::from_static(b"\x09")).is_err());
     }
 }
