@@ -51,7 +51,7 @@ const CLUSTER: &[&str] = &[
     "generations",
     "clocks",
     "identity",
-    "question",
+    "requests",
     "census",
     "node",
     "host",

@@ -30,7 +30,7 @@ fn main() {
 }
 
 /// So many jobs on that core, so many of them under way at once.
-struct Question {
+struct MeshTrial {
     target: CoreId,
     jobs: u64,
     in_flight: u64,
@@ -76,10 +76,10 @@ fn mesh_hop(criterion: &mut Criterion) {
     preflight::prepare_host(&config).unwrap();
     let identity = preflight::claim_directories(&config).unwrap();
     let shared = Arc::new(Shared::new(config, &identity, Default::default(), None));
-    let (asking, mut asked) = questions::unbounded::<Question>();
+    let (asking, mut asked) = questions::unbounded::<MeshTrial>();
     let guest = move |core: Core| {
         let serve = async move {
-            while let Some(Question { target, jobs, in_flight, answer }) = asked.next().await {
+            while let Some(MeshTrial { target, jobs, in_flight, answer }) = asked.next().await {
                 // Nobody waits for the answer once the benchmark has failed.
                 let _ = answer.send(ask(&core, target, jobs, in_flight).await);
             }
@@ -90,7 +90,7 @@ fn mesh_hop(criterion: &mut Criterion) {
 
     let measure = |target, jobs, in_flight| {
         let (answer, answered) = answers::channel();
-        asking.unbounded_send(Question { target, jobs, in_flight, answer }).unwrap();
+        asking.unbounded_send(MeshTrial { target, jobs, in_flight, answer }).unwrap();
         answered.recv_timeout(Duration::from_secs(600)).expect("the cores answer")
     };
     let mut group = criterion.benchmark_group("mesh hop");

@@ -8,7 +8,7 @@
 //! | [`controller`] | Raft group 0: commands, images, snapshots, and the recovery of the metadata |
 //! | [`peer`] | lanes to other nodes, and their liveness |
 //! | [`node`] | the state that all cores share |
-//! | [`question`] | the requests between nodes, and their replies |
+//! | [`requests`] | the requests between nodes, and their replies |
 //! | [`identity`] | the node's cluster, as `meta.properties` records it |
 //! | [`clocks`] | the node's time, and its comparison with the peers' |
 //! | `gate` | keeps a node from serving below cluster level 6 |
@@ -32,7 +32,7 @@ pub mod leadership;
 pub mod membership;
 pub mod node;
 pub mod peer;
-pub mod question;
+pub mod requests;
 #[cfg(test)]
 mod test_images;
 

@@ -168,7 +168,7 @@ pub const PEER_QUESTION_IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 pub const PEER_WRITE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// In-flight requests to one core of a peer.
-pub const PEER_QUESTIONS_MAX: usize = 4096;
+pub const PEER_REQUESTS_MAX: usize = 4096;
 /// Requests handled concurrently per incoming connection.
 pub const PEER_ANSWERING_MAX: usize = 4096;
 
@@ -254,7 +254,7 @@ pub const VOTER_TIME_MAX: Duration = Duration::from_secs(4);
 pub const ELECTIONS_TIME_MAX: Duration = Duration::from_secs(5);
 pub const ELECTIONS_SETTLE_INTERVAL: Duration = Duration::from_millis(20);
 /// Partitions per election request to one leader.
-pub const ELECTIONS_PER_QUESTION_MAX: usize = 1_000;
+pub const ELECTIONS_PER_REQUEST_MAX: usize = 1_000;
 
 /// Interval between checks of a Raft group whose membership differs from its target. It is short while the group makes
 /// progress, and long while it waits for other nodes.

@@ -10,7 +10,7 @@ use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::faults::Fault;
-use super::network::{Answer, Question};
+use super::network::{SimRequest, SimResponse};
 use super::process::SimCore;
 
 /// The start time of every run.
@@ -75,8 +75,8 @@ impl ClockHost for SimCore {
     }
 
     async fn ask_date(&self, node: NodeId) -> clocks::Answer {
-        match self.ask_peer(node, Question::Date).await {
-            Some(Answer::Date(date)) => clocks::Answer::Date(date),
+        match self.ask_peer(node, SimRequest::Date).await {
+            Some(SimResponse::Date(date)) => clocks::Answer::Date(date),
             _ => clocks::Answer::Silent,
         }
     }

@@ -30,7 +30,7 @@ use uuid::Uuid;
 use super::faults::Fault;
 use super::joining::JOIN_TIME_MAX;
 use super::model::{History, Observation};
-use super::network::{Answer, Payload, Question};
+use super::network::{Payload, SimRequest, SimResponse};
 use super::process::{DATA_DIR, SPARE_DIR, SimCore};
 use super::run::FOUNDERS;
 use super::seen::Count;
@@ -163,15 +163,15 @@ impl ReplicaHost for SimCore {
     }
 
     async fn request(&self, node: NodeId, request: Request) -> Result<Bytes, Unanswered> {
-        match self.ask_peer(node, Question::Replica(request)).await {
-            Some(Answer::Bytes(answer)) => answer.map_err(Unanswered::Refused),
+        match self.ask_peer(node, SimRequest::Replica(request)).await {
+            Some(SimResponse::Bytes(answer)) => answer.map_err(Unanswered::Refused),
             _ => Err(Unanswered::Failed("no response".to_owned())),
         }
     }
 
     async fn ask_holding(&self, node: NodeId, group: GroupId) -> Holding {
-        match self.ask_peer(node, Question::Holding(group)).await {
-            Some(Answer::Holding(holding)) => holding,
+        match self.ask_peer(node, SimRequest::Holding(group)).await {
+            Some(SimResponse::Holding(holding)) => holding,
             _ => Holding::Unknown,
         }
     }
@@ -182,8 +182,8 @@ impl ReplicaHost for SimCore {
         group: GroupId,
         open: Vec<OpenTransaction>,
     ) -> Option<Vec<Option<TransactionStatus>>> {
-        match self.ask_peer(node, Question::Transactions(group, open)).await? {
-            Answer::Transactions(statuses) => statuses,
+        match self.ask_peer(node, SimRequest::Transactions(group, open)).await? {
+            SimResponse::Transactions(statuses) => statuses,
             _ => None,
         }
     }
@@ -197,7 +197,7 @@ impl ReplicaHost for SimCore {
             return Err("not screened".to_owned());
         }
         let leader = self.controller_leader.get().ok_or("no controller")?;
-        let Some(Answer::Applied(version)) = self.ask_peer(leader, Question::Commands(commands)).await else {
+        let Some(SimResponse::Applied(version)) = self.ask_peer(leader, SimRequest::Commands(commands)).await else {
             return Err("no response".to_owned());
         };
         let settled = async {
@@ -270,12 +270,12 @@ impl SimCore {
         })
     }
 
-    pub(super) async fn ask_peer(&self, node: NodeId, question: Question) -> Option<Answer> {
+    pub(super) async fn ask_peer(&self, node: NodeId, request: SimRequest) -> Option<SimResponse> {
         let (id, (sender, answer)) = (self.next_id(), oneshot::channel());
         self.requests.borrow_mut().insert(id, sender);
         let time_max =
-            ANSWER_TIME_MAX + if matches!(question, Question::Join(_)) { JOIN_TIME_MAX } else { Duration::ZERO };
-        self.say(node, Payload::Question(id, question));
+            ANSWER_TIME_MAX + if matches!(request, SimRequest::Join(_)) { JOIN_TIME_MAX } else { Duration::ZERO };
+        self.say(node, Payload::Request(id, request));
         let answer = self.within(time_max, answer).await;
         self.requests.borrow_mut().remove(&id);
         answer?.ok()

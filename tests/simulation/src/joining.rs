@@ -7,7 +7,7 @@ use std::time::Duration;
 use thalweg_cluster::controller::recovery::{self, Generations, Lineage, MetadataHost, Subject};
 use thalweg_cluster::controller::snapshot::{self, LoadError, SnapshotHost};
 use thalweg_cluster::controller::{Controller, GROUP, LOG_TOPIC};
-use thalweg_cluster::question::metadata::MetadataHere;
+use thalweg_cluster::requests::metadata::MetadataHere;
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::{KafkaOffset, NodeId};
@@ -22,7 +22,7 @@ use thalweg_storage::log::LogDescriptor;
 
 use super::faults::Fault;
 use super::model::Observation;
-use super::network::{Answer, Question};
+use super::network::{SimRequest, SimResponse};
 use super::operator::is_founded;
 use super::process::{Node, SimCore};
 use super::run::{FOUNDERS, Run};
@@ -184,19 +184,23 @@ impl MetadataHost for SimCore {
     }
 
     async fn ask_metadata(&self, node: NodeId) -> Option<MetadataHere> {
-        if let Answer::Metadata(there) = self.ask_peer(node, Question::Metadata).await? { Some(there) } else { None }
+        if let SimResponse::Metadata(there) = self.ask_peer(node, SimRequest::Metadata).await? {
+            Some(there)
+        } else {
+            None
+        }
     }
 
     async fn ask_promise(&self, node: NodeId, generation: Generation) -> Result<(), String> {
-        match self.ask_peer(node, Question::Promise(generation)).await {
-            Some(Answer::Promise(promised)) => promised,
+        match self.ask_peer(node, SimRequest::Promise(generation)).await {
+            Some(SimResponse::Promise(promised)) => promised,
             _ => Ok(()),
         }
     }
 
     async fn ask_to_join(&self, generation: Generation) -> Option<Lineage> {
         for node in self.live_peers() {
-            if let Some(Answer::Joined(Some(lineage))) = self.ask_peer(node, Question::Join(generation)).await {
+            if let Some(SimResponse::Joined(Some(lineage))) = self.ask_peer(node, SimRequest::Join(generation)).await {
                 return Some(lineage);
             }
         }

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use thalweg_cluster::controller::recovery::{Lineage, Subject};
 use thalweg_cluster::peer::Life;
-use thalweg_cluster::question::metadata::MetadataHere;
+use thalweg_cluster::requests::metadata::MetadataHere;
 use thalweg_coordinator::transaction::{OpenTransaction, TransactionStatus};
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::{NodeId, TimestampMs};
@@ -29,8 +29,8 @@ pub(super) enum Payload {
     Raft(GroupId, Box<PeerMessage>, Option<History>),
     Pulse(Life),
     /// A request and its response share an id.
-    Question(u64, Question),
-    Answer(u64, Answer),
+    Request(u64, SimRequest),
+    Response(u64, SimResponse),
     Notices(Vec<LeaderNotice>),
     Mark(MarkerOrder),
     Marked(MarkerFate),
@@ -40,18 +40,18 @@ impl Payload {
     pub(super) fn subject(&self) -> Subject {
         match self {
             Self::Raft(group, ..) => Subject::of(*group),
-            Self::Question(_, Question::Commands(_)) => Subject::Metadata,
-            Self::Question(_, Question::Replica(request)) => Subject::of(request.group()),
-            Self::Question(_, Question::Holding(_) | Question::Transactions(..)) | Self::Notices(_) | Self::Mark(_) => {
-                Subject::Partitions
-            }
+            Self::Request(_, SimRequest::Commands(_)) => Subject::Metadata,
+            Self::Request(_, SimRequest::Replica(request)) => Subject::of(request.group()),
+            Self::Request(_, SimRequest::Holding(_) | SimRequest::Transactions(..))
+            | Self::Notices(_)
+            | Self::Mark(_) => Subject::Partitions,
             _ => Subject::Cluster,
         }
     }
 }
 
 #[derive(Clone)]
-pub(super) enum Question {
+pub(super) enum SimRequest {
     Replica(Request),
     Holding(GroupId),
     Transactions(GroupId, Vec<OpenTransaction>),
@@ -71,7 +71,7 @@ pub(super) enum Question {
 }
 
 #[derive(Clone)]
-pub(super) enum Answer {
+pub(super) enum SimResponse {
     Bytes(Result<Bytes, String>),
     Holding(Holding),
     Transactions(Option<Vec<Option<TransactionStatus>>>),
@@ -125,7 +125,7 @@ impl Network {
         }
         let at = if random.one_in(3) { usize::try_from(random.below(count)).unwrap() } else { 0 };
         // A join removes its host first, so it must not be repeated. The broker's connections repeat nothing.
-        if random.one_in(30) && !matches!(self.in_flight[at].payload, Payload::Question(_, Question::Join(_))) {
+        if random.one_in(30) && !matches!(self.in_flight[at].payload, Payload::Request(_, SimRequest::Join(_))) {
             let again = self.in_flight[at].clone();
             self.in_flight.push_back(again);
         }

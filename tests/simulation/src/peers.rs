@@ -15,7 +15,7 @@ use thalweg_replica::replication::{self, ReplicaHost as _, in_sync, messages, re
 use super::clock::Reading;
 use super::faults::Fault;
 use super::model::{Observation, Verdict};
-use super::network::{Answer, Payload, Question};
+use super::network::{Payload, SimRequest, SimResponse};
 use super::process::{Process, SimCore};
 use super::run::HOSTS;
 
@@ -70,8 +70,8 @@ impl Process {
                 self.owner(group).receive_message(from, group, *message)?;
             }
             Payload::Pulse(life) => self.hear(from, life),
-            Payload::Question(id, question) => self.answer(from, id, question),
-            Payload::Answer(id, answer) => {
+            Payload::Request(id, request) => self.answer(from, id, request),
+            Payload::Response(id, answer) => {
                 let asker = self.first().requests.borrow_mut().remove(&id);
                 asker.into_iter().for_each(|asker| _ = asker.send(answer.clone()));
             }
@@ -90,28 +90,30 @@ impl Process {
         notice.update_view(&core.metadata());
     }
 
-    fn answer(&self, asker: NodeId, id: u64, question: Question) {
-        let core = match &question {
-            Question::Replica(request) => self.owner(request.group()),
-            Question::Holding(group) | Question::Transactions(group, _) => self.owner(*group),
+    fn answer(&self, asker: NodeId, id: u64, request: SimRequest) {
+        let core = match &request {
+            SimRequest::Replica(request) => self.owner(request.group()),
+            SimRequest::Holding(group) | SimRequest::Transactions(group, _) => self.owner(*group),
             _ => self.first(),
         };
         let core = core.clone();
         self.first().spawn(async move {
-            let answer = match question {
-                Question::Replica(request) => Some(Answer::Bytes(request.answer(&core, asker).await)),
-                Question::Holding(_) if core.is_paused.get() => Some(Answer::Holding(Holding::Unknown)),
-                Question::Holding(group) => Some(Answer::Holding(durable_holding(&core, group).await)),
-                Question::Transactions(group, open) => Some(Answer::Transactions(core.statuses(group, &open).await)),
-                Question::Date => Some(Answer::Date(core.clock.get().wall)),
-                Question::Commands(commands) => core.propose_commands(&commands).await.map(Answer::Applied),
-                Question::Runs { runs, .. } => core.hear_runs(asker, &runs),
-                Question::Drives(report) => Some(core.answer_drives(asker, report)),
-                Question::Metadata => Some(Answer::Metadata(recovery::describe(&core).await)),
-                Question::Promise(generation) => Some(Answer::Promise(recovery::promise(&core, generation))),
-                Question::Join(generation) => Some(Answer::Joined(core.admit(asker, generation).await)),
+            let answer = match request {
+                SimRequest::Replica(request) => Some(SimResponse::Bytes(request.answer(&core, asker).await)),
+                SimRequest::Holding(_) if core.is_paused.get() => Some(SimResponse::Holding(Holding::Unknown)),
+                SimRequest::Holding(group) => Some(SimResponse::Holding(durable_holding(&core, group).await)),
+                SimRequest::Transactions(group, open) => {
+                    Some(SimResponse::Transactions(core.statuses(group, &open).await))
+                }
+                SimRequest::Date => Some(SimResponse::Date(core.clock.get().wall)),
+                SimRequest::Commands(commands) => core.propose_commands(&commands).await.map(SimResponse::Applied),
+                SimRequest::Runs { runs, .. } => core.hear_runs(asker, &runs),
+                SimRequest::Drives(report) => Some(core.answer_drives(asker, report)),
+                SimRequest::Metadata => Some(SimResponse::Metadata(recovery::describe(&core).await)),
+                SimRequest::Promise(generation) => Some(SimResponse::Promise(recovery::promise(&core, generation))),
+                SimRequest::Join(generation) => Some(SimResponse::Joined(core.admit(asker, generation).await)),
             };
-            answer.into_iter().for_each(|answer| core.say(asker, Payload::Answer(id, answer)));
+            answer.into_iter().for_each(|answer| core.say(asker, Payload::Response(id, answer)));
         });
     }
 
@@ -258,7 +260,7 @@ impl SimCore {
     /// Sends commands to the controller without waiting. Their effect shows in the image.
     pub(super) fn tell_controller(&self, commands: Vec<Command>) {
         if let Some(leader) = self.controller_leader.get() {
-            self.say(leader, Payload::Question(0, Question::Commands(commands)));
+            self.say(leader, Payload::Request(0, SimRequest::Commands(commands)));
         }
     }
 

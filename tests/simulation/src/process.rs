@@ -44,7 +44,7 @@ use super::disturbances::slow_drives::ProcessDrives;
 use super::disturbances::{Past, SnapshotFaults};
 use super::faults::Fault;
 use super::model::{History, Model, Observation, Verdict, View};
-use super::network::{Answer, Envelope, Network, Payload};
+use super::network::{Envelope, Network, Payload, SimResponse};
 use super::run::HOSTS;
 
 /// The facts that a process knows from its start on.
@@ -100,7 +100,7 @@ pub(super) struct Node {
     pub(super) started_at: TimestampMs,
     /// Sleeping tasks, by the tick at which they wake.
     pub(super) timers: RefCell<BTreeMap<(u32, u64), oneshot::Sender<()>>>,
-    pub(super) requests: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
+    pub(super) requests: RefCell<BTreeMap<u64, oneshot::Sender<SimResponse>>>,
     /// Why this process cannot go on.
     pub(super) failure: RefCell<Option<StorageError>>,
     /// A request to recover the metadata from this node is in flight.

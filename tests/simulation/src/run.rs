@@ -22,7 +22,7 @@ use super::joining::{Asked, restore_voters, take_in};
 use super::links::{Services, is_unlinked};
 use super::machine::Machine;
 use super::model::{History, Model, Origin, Verdict};
-use super::network::{Envelope, Network, Payload, Question};
+use super::network::{Envelope, Network, Payload, SimRequest};
 use super::operator::{Cleanup, Operator};
 use super::process::{Process, SimCore};
 use super::reader::offset_at;
@@ -276,8 +276,8 @@ impl Run {
         // Pulses and registrations stand for a connection, which ends with its process.
         let is_stale = match &payload {
             Payload::Pulse(life) => life.incarnation != self.machines[sender].starts,
-            Payload::Question(_, Question::Runs { start, .. }) => *start != self.machines[sender].starts,
-            Payload::Question(_, Question::Commands(commands)) => {
+            Payload::Request(_, SimRequest::Runs { start, .. }) => *start != self.machines[sender].starts,
+            Payload::Request(_, SimRequest::Commands(commands)) => {
                 let directory = self.machines[sender].directory;
                 matches!(commands[..], [Command::RegisterBroker { directory_id, .. }] if directory_id != directory)
             }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_raft_types::GroupId;
 
-use crate::question::load::{NodeLoad, PartitionLoad, Space};
+use crate::requests::load::{NodeLoad, PartitionLoad, Space};
 
 /// The default of `file.delete.delay.ms`. A removed replica may take up its space for this long.
 const DELETION_TIME: Duration = Duration::from_secs(60);

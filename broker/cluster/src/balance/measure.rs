@@ -8,7 +8,7 @@ use thalweg_reactor::{join_all, unblock};
 use thalweg_replica::replication::{ReplicaSet, walk};
 
 use crate::controller::{ClusterHost, GROUP};
-use crate::question::load::{NodeLoad, PartitionLoad, Space};
+use crate::requests::load::{NodeLoad, PartitionLoad, Space};
 
 pub async fn measure_load(host: &impl ClusterHost) -> NodeLoad {
     let measured =

@@ -36,9 +36,9 @@ use self::survey::Survey;
 use crate::controller::{ClusterHost, GROUP, propose};
 use crate::leadership::elections::ask_to_elect;
 use crate::leadership::leaders;
-use crate::peer::ask_question;
-use crate::question::load::Space;
-use crate::question::{Election, Question, Reply};
+use crate::peer::ask_peer;
+use crate::requests::load::Space;
+use crate::requests::{Election, PeerRequest, PeerResponse};
 pub use placement::Placer;
 
 /// See [`Aims::tidying_moves_max`]. It applies to each interval.
@@ -275,13 +275,13 @@ async fn look_at_loads(host: &impl BalanceHost) {
     let me = host.node().config.node_id;
     let others = leaders::other_nodes(host).into_iter().filter(|node| host.is_node_up(*node));
     let asked = others.map(|node| {
-        let question = Question::Load(spaces.clone());
-        async move { (node, ask_question(host, node, question, PEER_ANSWER_TIME_MAX).await) }
+        let question = PeerRequest::Load(spaces.clone());
+        async move { (node, ask_peer(host, node, question, PEER_ANSWER_TIME_MAX).await) }
     });
     let (answers, mine) = futures::join!(join_all(asked), measure::measure_load(host));
     let mut reports = vec![(me.0, mine)];
     reports.extend(answers.into_iter().filter_map(|(node, answer)| match answer {
-        Ok(Reply::Load(load)) => Some((node.0, load)),
+        Ok(PeerResponse::Load(load)) => Some((node.0, load)),
         _ => None,
     }));
 

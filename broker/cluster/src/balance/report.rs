@@ -14,8 +14,8 @@ use super::BalanceHost;
 use super::plan::{Aims, Situation, plan};
 use super::survey::Survey;
 use crate::controller::GROUP;
-use crate::peer::ask_question;
-use crate::question::{Question, Reply};
+use crate::peer::ask_peer;
+use crate::requests::{PeerRequest, PeerResponse};
 
 /// Returns `None` while the controller has no leader.
 pub async fn ask_balancer(host: &impl BalanceHost, request: AdminRequest) -> Option<AdminReply> {
@@ -28,12 +28,10 @@ async fn find_balancer(host: &impl BalanceHost, request: AdminRequest) -> Option
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
         let reply = match leader {
             Some(node) if node == host.node().config.node_id => answer_as_balancer(host, &request).await,
-            Some(node) => {
-                match ask_question(host, node, Question::Admin(request.clone()), PEER_ANSWER_TIME_MAX).await {
-                    Ok(Reply::Admin(reply)) => Some(reply),
-                    _ => None,
-                }
-            }
+            Some(node) => match ask_peer(host, node, PeerRequest::Admin(request.clone()), PEER_ANSWER_TIME_MAX).await {
+                Ok(PeerResponse::Admin(reply)) => Some(reply),
+                _ => None,
+            },
             None => None,
         };
         if reply.is_some() || Instant::now() > until || host.is_stopping() {

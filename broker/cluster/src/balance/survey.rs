@@ -12,7 +12,7 @@ use thalweg_protocol::NodeId;
 use super::loads::Loads;
 use super::plan::{Host, Move, Placed, Situation};
 use super::{BalanceHost, Kind, Moved, cores_of};
-use crate::question::load::Space;
+use crate::requests::load::Space;
 
 /// The fixed cost of a request, in bytes. Every partition also has a base load of `IDLE_BYTES`, so idle partitions are
 /// spread by count and light traffic moves nothing.

@@ -11,7 +11,7 @@ use thalweg_reactor::yield_if_due;
 
 use super::Controller;
 use super::snapshot::SnapshotHost;
-use crate::question::metadata::Excess;
+use crate::requests::metadata::Excess;
 
 /// Owned by the controller.
 #[derive(Default)]

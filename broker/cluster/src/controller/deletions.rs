@@ -13,9 +13,9 @@ use thalweg_protocol::NodeId;
 use thalweg_reactor::{join_all, sleep, within};
 
 use super::{ClusterHost, Controller, ControllerError};
-use crate::peer::ask_question;
-use crate::question::metadata::Settling;
-use crate::question::{Question, Reply};
+use crate::peer::ask_peer;
+use crate::requests::metadata::Settling;
+use crate::requests::{PeerRequest, PeerResponse};
 
 /// Names share these slots by their hashes. A shared slot can only make a creation wait needlessly.
 const SLOTS: usize = 4096;
@@ -106,9 +106,9 @@ async fn ask_node(host: &impl ClusterHost, node: NodeId, settling: &Settling) ->
     if node == host.node().config.node_id {
         return find_lagging(host, settling).await;
     }
-    match ask_question(host, node, Question::Settled(settling.clone()), 2 * PEER_SILENCE_MAX).await {
-        Ok(Reply::Done) => None,
-        Ok(Reply::Lagging(lagging)) => Some(NodeId(lagging)),
+    match ask_peer(host, node, PeerRequest::Settled(settling.clone()), 2 * PEER_SILENCE_MAX).await {
+        Ok(PeerResponse::Done) => None,
+        Ok(PeerResponse::Lagging(lagging)) => Some(NodeId(lagging)),
         _ => Some(node),
     }
 }

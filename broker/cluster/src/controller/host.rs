@@ -13,7 +13,7 @@ use super::snapshot::SnapshotHost;
 use crate::host::Stopping;
 use crate::identity::ClusterIdentity;
 use crate::peer::PeerHost;
-use crate::question::members::Joining;
+use crate::requests::members::Joining;
 
 /// A core as the host of the controller and of membership.
 pub trait ClusterHost: PeerHost + SnapshotHost {

@@ -10,7 +10,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_storage::wal::RECORD_LEN_MAX;
 
 use super::ControllerError;
-use crate::question::metadata::Excess;
+use crate::requests::metadata::Excess;
 
 /// A failure to read the controller's log: a bug, a damaged drive or an unsupported cluster level.
 #[derive(Debug, thiserror::Error)]

@@ -19,9 +19,9 @@ use super::{Applied, Controller, GROUP, log, recovery, secrets};
 use crate::controller::ClusterHost;
 use crate::gate;
 use crate::host::Stopping;
-use crate::peer::{AskError, ask_question};
-use crate::question::metadata::Excess;
-use crate::question::{Question, Reply};
+use crate::peer::{AskError, ask_peer};
+use crate::requests::metadata::Excess;
+use crate::requests::{PeerRequest, PeerResponse};
 
 /// Why a change failed or has an unknown outcome.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -178,12 +178,12 @@ async fn forward_commands(
     leader: NodeId,
     commands: Vec<Command>,
 ) -> Result<(Vec<Applied>, u64), ControllerError> {
-    match ask_question(host, leader, Question::Propose(commands), PEER_ANSWER_TIME_MAX).await {
-        Ok(Reply::Proposed(outcomes, version)) => Ok((outcomes, version)),
-        Ok(Reply::NotController) => Err(ControllerError::NotController),
-        Ok(Reply::Exceeded(excess)) => Err(excess.into()),
-        Ok(Reply::Lagging(node)) => Err(ControllerError::Lagging(NodeId(node))),
-        Ok(Reply::Refused(why)) => Err(ControllerError::Unwritable(why)),
+    match ask_peer(host, leader, PeerRequest::Propose(commands), PEER_ANSWER_TIME_MAX).await {
+        Ok(PeerResponse::Proposed(outcomes, version)) => Ok((outcomes, version)),
+        Ok(PeerResponse::NotController) => Err(ControllerError::NotController),
+        Ok(PeerResponse::Exceeded(excess)) => Err(excess.into()),
+        Ok(PeerResponse::Lagging(node)) => Err(ControllerError::Lagging(NodeId(node))),
+        Ok(PeerResponse::Refused(why)) => Err(ControllerError::Unwritable(why)),
         // The request had no effect, so a retry is safe.
         Err(AskError::Unreached(_) | AskError::Refused(_) | AskError::Busy) => Err(ControllerError::NotController),
         Ok(_) | Err(_) => Err(ControllerError::Unheard),

@@ -14,7 +14,7 @@ use thalweg_storage::log::LogRef;
 use super::quorum::Look;
 use super::{Controller, GROUP, snapshot};
 use crate::controller::ClusterHost;
-use crate::question::metadata::QuorumState;
+use crate::requests::metadata::QuorumState;
 
 impl Controller {
     /// Applies the committed log from offset `from`. Later commits arrive through [`Self::apply`].

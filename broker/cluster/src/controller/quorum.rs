@@ -6,7 +6,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_raft::{Membership, node_id};
 use thalweg_raft_types::RaftIndex;
 
-use crate::question::metadata::{QuorumMember, QuorumState};
+use crate::requests::metadata::{QuorumMember, QuorumState};
 
 /// The leader's record of its followers, reset with each term.
 #[derive(Default)]

@@ -18,8 +18,8 @@ use thalweg_transport::tls::read_file;
 
 use super::{Controller, ControllerError, GROUP};
 use crate::controller::{ClusterHost, propose};
-use crate::peer::ask_question;
-use crate::question::{Question, Reply};
+use crate::peer::ask_peer;
+use crate::requests::{PeerRequest, PeerResponse};
 
 const SETTING: &str = "thalweg.secrets.key.file";
 const FILE_MAX_BYTES: u64 = 4096;
@@ -120,8 +120,8 @@ async fn adopt_key(host: &impl ClusterHost) {
     let others = image.brokers.keys().copied().map(NodeId).filter(|node| *node != host.node().config.node_id);
     let ask = async |node| {
         host.is_node_up(node) && {
-            let reply = ask_question(host, node, Question::SecretsKey, PEER_ANSWER_TIME_MAX).await;
-            matches!(reply, Ok(Reply::SecretsKey(Some(id))) if id == key.id)
+            let reply = ask_peer(host, node, PeerRequest::SecretsKey, PEER_ANSWER_TIME_MAX).await;
+            matches!(reply, Ok(PeerResponse::SecretsKey(Some(id))) if id == key.id)
         }
     };
     if join_all(others.map(ask)).await.into_iter().all(|agrees| agrees) {

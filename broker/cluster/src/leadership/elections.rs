@@ -17,8 +17,8 @@ use thalweg_replica::replication::walk;
 
 use crate::controller::{ClusterHost, GROUP};
 use crate::leadership::LeadershipHost;
-use crate::peer::ask_question;
-use crate::question::{Election, Question, Reply};
+use crate::peer::ask_peer;
+use crate::requests::{Election, PeerRequest, PeerResponse};
 
 /// Requests leadership transfers from `node`, which may be this node. Returns one code per election, in order. The
 /// code is the retriable NOT_LEADER_OR_FOLLOWER if the node is unreachable or does not lead the partition.
@@ -27,8 +27,8 @@ pub async fn ask_to_elect(host: &impl ClusterHost, node: NodeId, elections: Vec<
         return elect(host, elections).await;
     }
     let count = elections.len();
-    match ask_question(host, node, Question::Elect(elections), PEER_ANSWER_TIME_MAX).await {
-        Ok(Reply::Codes(codes)) if codes.len() == count => {
+    match ask_peer(host, node, PeerRequest::Elect(elections), PEER_ANSWER_TIME_MAX).await {
+        Ok(PeerResponse::Codes(codes)) if codes.len() == count => {
             codes.iter().map(|code| ErrorCode::from_code(*code).unwrap_or(ErrorCode::UnknownServerError)).collect()
         }
         _ => vec![ErrorCode::NotLeaderOrFollower; count],

@@ -12,13 +12,13 @@ use thalweg_reactor::{join_all, sleep, within};
 use thalweg_replica::replication::recovery::{Holding, durable_holding, has_leader, survey};
 
 use crate::controller::ClusterHost;
-use crate::peer::questions::answers_at_its_address;
-use crate::question::Reply;
+use crate::peer::pending::answers_at_its_address;
+use crate::requests::PeerResponse;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The local log ends of these groups.
-pub async fn log_ends(host: &impl ClusterHost, groups: Vec<u64>) -> Reply {
+pub async fn log_ends(host: &impl ClusterHost, groups: Vec<u64>) -> PeerResponse {
     let ask = |group| host.on(host.owner(group), move |host| holding_here(host, group));
     let holdings = join_all(groups.into_iter().map(GroupId).map(ask)).await;
     let ends = holdings.into_iter().map(|holding| match holding {
@@ -26,7 +26,8 @@ pub async fn log_ends(host: &impl ClusterHost, groups: Vec<u64>) -> Reply {
         Ok(Holding::Nothing) => Some(None),
         Ok(Holding::Unknown) | Err(_) => None,
     });
-    ends.collect::<Option<_>>().map_or_else(|| Reply::Refused("this node is busy or stopping".to_owned()), Reply::Ends)
+    ends.collect::<Option<_>>()
+        .map_or_else(|| PeerResponse::Refused("this node is busy or stopping".to_owned()), PeerResponse::Ends)
 }
 
 /// A migrating replica is on neither core, and would be reported as missing.

@@ -17,8 +17,8 @@ use uuid::Uuid;
 
 use crate::controller::ClusterHost;
 use crate::leadership::LeadershipHost;
-use crate::peer::ask_question;
-use crate::question::{Question, Reply};
+use crate::peer::ask_peer;
+use crate::requests::{PeerRequest, PeerResponse};
 
 /// One core's unsent notices, by destination node.
 #[derive(Default)]
@@ -130,10 +130,10 @@ async fn tell_leaders(host: &impl LeadershipHost, node: NodeId, groups: Vec<Grou
     if notices.is_empty() {
         return;
     }
-    match ask_question(host, node, Question::Leaders(notices), PEER_ANSWER_TIME_MAX).await {
-        Ok(Reply::Unknown(unknown)) if unknown.is_empty() => {}
+    match ask_peer(host, node, PeerRequest::Leaders(notices), PEER_ANSWER_TIME_MAX).await {
+        Ok(PeerResponse::Unknown(unknown)) if unknown.is_empty() => {}
         // The peer's image does not have these groups yet.
-        Ok(Reply::Unknown(unknown)) => host.leadership().news.add(node, unknown.into_iter().map(GroupId)),
+        Ok(PeerResponse::Unknown(unknown)) => host.leadership().news.add(node, unknown.into_iter().map(GroupId)),
         // The notices may be lost, and nothing else resends them to a live node. It could miss its own return to
         // the ISR.
         Err(_) if host.is_node_up(node) => {

@@ -14,9 +14,9 @@ use crate::controller::ClusterHost;
 use crate::identity::ClusterIdentity;
 use crate::membership::forming::{Decision, decide};
 use crate::node::LocalNode;
-use crate::peer::ask_question_at;
-use crate::question::members::{Hello, Joining};
-use crate::question::{Question, Reply};
+use crate::peer::ask_peer_at;
+use crate::requests::members::{Hello, Joining};
+use crate::requests::{PeerRequest, PeerResponse};
 
 /// The interval between polls of the bootstrap servers.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
@@ -25,7 +25,7 @@ const ASK_INTERVAL: Duration = Duration::from_millis(200);
 const ROUNDS_BETWEEN_LINES: usize = 50;
 
 impl LocalNode {
-    /// This node's response to [`Question::Hello`].
+    /// This node's response to [`PeerRequest::Hello`].
     pub fn hello(&self) -> Hello {
         let mut bootstrap: Vec<String> = self.config.bootstrap_servers.iter().map(ToString::to_string).collect();
         bootstrap.sort();
@@ -96,8 +96,8 @@ async fn look_for_cluster(host: &impl ClusterHost) -> Result<ClusterIdentity, St
 
 /// Drops errors: the peer layer logs those that need an operator.
 pub(crate) async fn ask_hello(host: &impl ClusterHost, server: HostPort) -> Option<Hello> {
-    match ask_question_at(host, server, Question::Hello, PEER_ANSWER_TIME_MAX).await {
-        Ok(Reply::Hello(hello)) => Some(hello),
+    match ask_peer_at(host, server, PeerRequest::Hello, PEER_ANSWER_TIME_MAX).await {
+        Ok(PeerResponse::Hello(hello)) => Some(hello),
         _ => None,
     }
 }
@@ -105,9 +105,9 @@ pub(crate) async fn ask_hello(host: &impl ClusterHost, server: HostPort) -> Opti
 async fn ask_to_join(host: &impl ClusterHost, me: &Hello, via: &str) -> Result<ClusterIdentity, String> {
     let server = HostPort::parse(via).map_err(|why| format!("{via}: {why}"))?;
     let joining = Joining::of(me, Generation::default());
-    match ask_question_at(host, server, Question::Join(joining), PEER_ANSWER_TIME_MAX).await {
-        Ok(Reply::Joined(cluster)) => Ok(cluster),
-        Ok(Reply::Refused(why)) => Err(format!("{via} refused the join request: {why}")),
+    match ask_peer_at(host, server, PeerRequest::Join(joining), PEER_ANSWER_TIME_MAX).await {
+        Ok(PeerResponse::Joined(cluster)) => Ok(cluster),
+        Ok(PeerResponse::Refused(why)) => Err(format!("{via} refused the join request: {why}")),
         Ok(_) => Err(format!("{via} knows no controller to handle the join request")),
         Err(error) => Err(format!("{via}: {error}")),
     }

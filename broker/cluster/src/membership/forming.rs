@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::identity::{ClusterIdentity, Founder};
-use crate::question::members::Hello;
+use crate::requests::members::Hello;
 
 /// The next action of a blank node.
 #[derive(Clone, PartialEq, Eq, Debug)]

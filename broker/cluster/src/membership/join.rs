@@ -14,52 +14,52 @@ use crate::controller::{ClusterHost, GROUP, recovery};
 use crate::gate;
 use crate::identity::ClusterIdentity;
 use crate::membership::owed_votes;
-use crate::peer::ask_question;
-use crate::question::members::Joining;
-use crate::question::{Question, Reply};
+use crate::peer::ask_peer;
+use crate::requests::members::Joining;
+use crate::requests::{PeerRequest, PeerResponse};
 
 /// Handles a join request on the first core, or forwards it to the controller's leader.
-pub async fn take_in(host: &impl ClusterHost, joining: Joining) -> Reply {
-    let Some(cluster) = host.node().identity() else { return Reply::NotController };
+pub async fn take_in(host: &impl ClusterHost, joining: Joining) -> PeerResponse {
+    let Some(cluster) = host.node().identity() else { return PeerResponse::NotController };
     if host.generations().is_outlived() || cluster.generation < joining.generation {
-        return Reply::NotController;
+        return PeerResponse::NotController;
     }
     // The recovery is about to remove all former members, this one included.
     if recovery::is_recovering(host) {
-        return Reply::NotController;
+        return PeerResponse::NotController;
     }
     // A log below the gate cannot record that a wiped voter must regain its vote.
     if !host.metadata_controller().is_some_and(|controller| gate::is_open(controller.level())) {
-        return Reply::NotController;
+        return PeerResponse::NotController;
     }
     let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
     match leader {
         Some(node) if node == host.node().config.node_id => {
             if let Some(other) = who_listens_at(host, &joining) {
                 let Joining { node_id, address, .. } = joining;
-                return Reply::Refused(format!(
+                return PeerResponse::Refused(format!(
                     "{address} is the address of node {other}: check thalweg.rpc.listener of node {node_id}"
                 ));
             }
             // A voter is removed below, and would stay an observer without this record.
             if owed_votes::owe_vote(host, NodeId(joining.node_id)).await.is_err() {
-                return Reply::NotController;
+                return PeerResponse::NotController;
             }
             let taken = within(PEER_ANSWER_TIME_MAX, add_learner(host, NodeId(joining.node_id))).await;
             if matches!(taken, Some(Ok(_))) {
                 host.note_joined(&joining);
             }
             match taken {
-                Some(Ok(index)) => Reply::Joined(ClusterIdentity { joined_at: index.0, ..cluster }),
-                Some(Err(ProposeError::NotLeader { .. })) | None => Reply::NotController,
-                Some(Err(error)) => Reply::Refused(error.to_string()),
+                Some(Ok(index)) => PeerResponse::Joined(ClusterIdentity { joined_at: index.0, ..cluster }),
+                Some(Err(ProposeError::NotLeader { .. })) | None => PeerResponse::NotController,
+                Some(Err(error)) => PeerResponse::Refused(error.to_string()),
             }
         }
         Some(node) => {
-            let asked = ask_question(host, node, Question::Join(joining), PEER_ANSWER_TIME_MAX).await;
-            asked.unwrap_or(Reply::NotController)
+            let asked = ask_peer(host, node, PeerRequest::Join(joining), PEER_ANSWER_TIME_MAX).await;
+            asked.unwrap_or(PeerResponse::NotController)
         }
-        None => Reply::NotController,
+        None => PeerResponse::NotController,
     }
 }
 

@@ -19,10 +19,10 @@ use thalweg_replica::replication::screening;
 use crate::controller::recovery::{self, Lineage};
 use crate::controller::{ClusterHost, GROUP};
 use crate::membership::begin::ask_hello;
-use crate::peer::questions::answers_at_its_address;
-use crate::peer::{ask_question, ask_question_at};
-use crate::question::members::Joining;
-use crate::question::{Question, Reply};
+use crate::peer::pending::answers_at_its_address;
+use crate::peer::{ask_peer, ask_peer_at};
+use crate::requests::members::Joining;
+use crate::requests::{PeerRequest, PeerResponse};
 
 /// The interval between checks for a metadata leader.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,9 +42,9 @@ pub async fn ask_to_rejoin(host: &impl ClusterHost, wanted: Generation) -> Optio
     });
     for server in join_all(asked).await.into_iter().flatten() {
         let joining = Joining::of(&me, wanted);
-        match ask_question_at(host, server, Question::Join(joining), PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Joined(identity)) if identity.generation >= wanted => return Some(identity.lineage()),
-            Ok(Reply::Refused(why)) => tracing::warn!("this node cannot rejoin the cluster: {why}"),
+        match ask_peer_at(host, server, PeerRequest::Join(joining), PEER_ANSWER_TIME_MAX).await {
+            Ok(PeerResponse::Joined(identity)) if identity.generation >= wanted => return Some(identity.lineage()),
+            Ok(PeerResponse::Refused(why)) => tracing::warn!("this node cannot rejoin the cluster: {why}"),
             _ => {}
         }
     }
@@ -70,8 +70,8 @@ pub async fn run_metadata_watch(host: impl ClusterHost) {
             Some(node) if node == host.node().config.node_id => true,
             // A leader that steps down does not notify learners.
             Some(node) => !matches!(
-                ask_question(&host, node, Question::Quorum, PEER_ANSWER_TIME_MAX).await,
-                Ok(Reply::NotController)
+                ask_peer(&host, node, PeerRequest::Quorum, PEER_ANSWER_TIME_MAX).await,
+                Ok(PeerResponse::NotController)
             ),
             None => false,
         };
@@ -116,10 +116,10 @@ pub async fn keep_metadata(host: &impl ClusterHost, node: i32) -> Result<(), Str
     if !host.is_node_up(NodeId(node)) {
         return Err(format!("node {node} is down or unknown: choose a node that responds"));
     }
-    let answer = ask_question(host, NodeId(node), Question::KeepMetadata, ELECTIONS_TIME_MAX * 2).await;
+    let answer = ask_peer(host, NodeId(node), PeerRequest::KeepMetadata, ELECTIONS_TIME_MAX * 2).await;
     match answer {
-        Ok(Reply::Done) => Ok(()),
-        Ok(Reply::Refused(why)) => Err(why),
+        Ok(PeerResponse::Done) => Ok(()),
+        Ok(PeerResponse::Refused(why)) => Err(why),
         Ok(_) => {
             Err(format!("node {node} does not support this request: upgrade it to the release of the other nodes"))
         }

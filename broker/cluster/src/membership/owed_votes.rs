@@ -12,7 +12,7 @@ use thalweg_raft::raft_id;
 use crate::controller::{ClusterHost, ControllerError, GROUP, propose};
 use crate::leadership::elections;
 use crate::membership::voters;
-use crate::question::members::{Placing, Standing};
+use crate::requests::members::{Placing, Standing};
 
 /// The interval between checks for nodes to promote.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

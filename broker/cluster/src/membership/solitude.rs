@@ -7,7 +7,7 @@ use thalweg_reactor::{join_all, sleep};
 
 use crate::controller::ClusterHost;
 use crate::membership::begin::ask_hello;
-use crate::question::members::Hello;
+use crate::requests::members::Hello;
 
 const SUBJECT: &str = "founders";
 const INTERVAL: Duration = Duration::from_secs(1);

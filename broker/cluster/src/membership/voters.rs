@@ -18,10 +18,10 @@ use thalweg_reactor::within;
 use crate::controller::{ClusterHost, ControllerError, GROUP, propose, publish};
 use crate::leadership::elections;
 use crate::membership::join;
-use crate::peer::ask_question;
-use crate::question::members::{Placing, Standing};
-use crate::question::metadata::QuorumState;
-use crate::question::{Question, Reply};
+use crate::peer::ask_peer;
+use crate::requests::members::{Placing, Standing};
+use crate::requests::metadata::QuorumState;
+use crate::requests::{PeerRequest, PeerResponse};
 
 /// The controller's group as its leader sees it.
 pub async fn ask_quorum(host: &impl ClusterHost) -> Option<QuorumState> {
@@ -35,8 +35,8 @@ async fn find_quorum(host: &impl ClusterHost) -> Option<QuorumState> {
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
         let state = match leader {
             Some(node) if node == host.node().config.node_id => publish::look_at_quorum(host),
-            Some(node) => match ask_question(host, node, Question::Quorum, PEER_ANSWER_TIME_MAX).await {
-                Ok(Reply::Quorum(state)) => Some(state),
+            Some(node) => match ask_peer(host, node, PeerRequest::Quorum, PEER_ANSWER_TIME_MAX).await {
+                Ok(PeerResponse::Quorum(state)) => Some(state),
                 _ => None,
             },
             None => None,
@@ -60,8 +60,8 @@ async fn find_placer(host: &impl ClusterHost, placing: Placing) -> ErrorCode {
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
         let code = match leader {
             Some(node) if node == host.node().config.node_id => place(host, placing).await,
-            Some(node) => match ask_question(host, node, Question::Place(placing), PEER_ANSWER_TIME_MAX).await {
-                Ok(Reply::Codes(codes)) => {
+            Some(node) => match ask_peer(host, node, PeerRequest::Place(placing), PEER_ANSWER_TIME_MAX).await {
+                Ok(PeerResponse::Codes(codes)) => {
                     let code = codes.first().copied().and_then(ErrorCode::from_code);
                     code.unwrap_or(ErrorCode::UnknownServerError)
                 }

@@ -29,7 +29,7 @@ use crate::concerns::Concerns;
 use crate::gate::{self, OldPeer};
 use crate::generations::Generations;
 use crate::identity::ClusterIdentity;
-use crate::question::load::Space;
+use crate::requests::load::Space;
 
 /// Shared by all cores. It is fixed at startup, atomic, or guarded by briefly held locks.
 pub struct LocalNode {

@@ -1,15 +1,15 @@
-//! Sends a [`Question`] to a peer, and reads its [`Reply`].
+//! Sends a [`PeerRequest`] to a peer, and reads its [`PeerResponse`].
 
 use std::time::Duration;
 
 use thalweg_model::config::listeners::HostPort;
 use thalweg_protocol::NodeId;
 
-use super::questions::{self, ask_address};
+use super::pending::{self, ask_address};
 use super::{AskError, PeerHost, RequestEnvelope, ResponseEnvelope};
-use crate::question::{Question, Reply};
+use crate::requests::{PeerRequest, PeerResponse};
 
-impl Question {
+impl PeerRequest {
     /// Non-members may send only `Hello` and `Join`, so the envelope marks these two outside the JSON.
     fn into_envelope(self) -> Result<RequestEnvelope, AskError> {
         let text = serde_json::to_vec(&self).map_err(|error| AskError::Malformed(error.to_string()))?.into();
@@ -26,17 +26,17 @@ impl Question {
         else {
             return None;
         };
-        let question = serde_json::from_slice(text).ok()?;
-        let fits = match &question {
+        let request = serde_json::from_slice(text).ok()?;
+        let fits = match &request {
             Self::Hello => matches!(envelope, RequestEnvelope::Hello(_)),
             Self::Join(_) => matches!(envelope, RequestEnvelope::Join(_)),
             _ => matches!(envelope, RequestEnvelope::Member(_)),
         };
-        fits.then_some(question)
+        fits.then_some(request)
     }
 }
 
-impl Reply {
+impl PeerResponse {
     pub fn into_envelope(self) -> ResponseEnvelope {
         match serde_json::to_vec(&self) {
             Ok(text) => ResponseEnvelope::Answer(text.into()),
@@ -56,31 +56,31 @@ impl Reply {
 }
 
 /// Sends a request to a peer's first core.
-pub async fn ask_question(
+pub async fn ask_peer(
     host: &impl PeerHost,
     node: NodeId,
-    question: Question,
+    request: PeerRequest,
     time_max: Duration,
-) -> Result<Reply, AskError> {
-    if !host.node().generations.may_send(question.subject()) {
+) -> Result<PeerResponse, AskError> {
+    if !host.node().generations.may_send(request.subject()) {
         return Err(AskError::Busy);
     }
     // These come with each transaction, so one core of the peer must not get them all.
-    let core = match question {
-        Question::Vouch(_) | Question::Mark(_) => host.peers().counterpart(node),
+    let core = match request {
+        PeerRequest::Vouch(_) | PeerRequest::Mark(_) => host.peers().counterpart(node),
         _ => thalweg_model::CoreId::FIRST,
     };
-    Reply::from_envelope(questions::ask_core(host, node, core, question.into_envelope()?, time_max).await?)
+    PeerResponse::from_envelope(pending::ask_core(host, node, core, request.into_envelope()?, time_max).await?)
 }
 
 /// Sends a request to a node whose id is not known yet.
-pub(crate) async fn ask_question_at(
+pub(crate) async fn ask_peer_at(
     host: &impl PeerHost,
     address: HostPort,
-    question: Question,
+    request: PeerRequest,
     time_max: Duration,
-) -> Result<Reply, AskError> {
-    Reply::from_envelope(ask_address(host, address.to_string(), question.into_envelope()?, time_max).await?)
+) -> Result<PeerResponse, AskError> {
+    PeerResponse::from_envelope(ask_address(host, address.to_string(), request.into_envelope()?, time_max).await?)
 }
 
 #[cfg(test)]
@@ -89,33 +89,33 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::question::members::Joining;
+    use crate::requests::members::Joining;
 
     #[test]
     fn the_date_has_its_documented_bytes() {
-        assert_eq!(Question::Date.into_envelope(), Ok(RequestEnvelope::Member(r#""date""#.into())));
+        assert_eq!(PeerRequest::Date.into_envelope(), Ok(RequestEnvelope::Member(r#""date""#.into())));
 
         let envelope = ResponseEnvelope::Answer(r#"{"date":1800000000000}"#.into());
-        assert_eq!(Reply::from_envelope(envelope), Ok(Reply::Date(1_800_000_000_000)));
+        assert_eq!(PeerResponse::from_envelope(envelope), Ok(PeerResponse::Date(1_800_000_000_000)));
     }
 
     #[test]
-    fn a_question_is_of_the_kind_that_it_is_said_to_be() {
+    fn a_request_is_of_the_kind_that_it_is_said_to_be() {
         let generation = Generation::default();
         let joining = Joining { node_id: 1, directory_id: Uuid::nil(), address: "a:1".into(), generation };
-        for question in [Question::Hello, Question::Join(joining), Question::Propose(Vec::new())] {
-            let envelope = question.clone().into_envelope();
-            assert_eq!(envelope.as_ref().ok().and_then(Question::from_envelope), Some(question.clone()));
+        for request in [PeerRequest::Hello, PeerRequest::Join(joining), PeerRequest::Propose(Vec::new())] {
+            let envelope = request.clone().into_envelope();
+            assert_eq!(envelope.as_ref().ok().and_then(PeerRequest::from_envelope), Some(request.clone()));
             let Ok(RequestEnvelope::Hello(text) | RequestEnvelope::Join(text) | RequestEnvelope::Member(text)) =
                 envelope
             else {
-                panic!("{question:?}");
+                panic!("{request:?}");
             };
             // A stranger may say hello; what is more must not come under that name.
-            let disguised = Question::from_envelope(&RequestEnvelope::Hello(text.clone()));
-            assert_eq!(disguised.is_some(), question == Question::Hello);
-            assert_eq!(Question::from_envelope(&RequestEnvelope::Kafka(text)), None);
+            let disguised = PeerRequest::from_envelope(&RequestEnvelope::Hello(text.clone()));
+            assert_eq!(disguised.is_some(), request == PeerRequest::Hello);
+            assert_eq!(PeerRequest::from_envelope(&RequestEnvelope::Kafka(text)), None);
         }
-        assert_eq!(Question::from_envelope(&RequestEnvelope::Member(bytes::Bytes::from_static(b"{"))), None);
+        assert_eq!(PeerRequest::from_envelope(&RequestEnvelope::Member(bytes::Bytes::from_static(b"{"))), None);
     }
 }

@@ -20,7 +20,7 @@ use super::dial::{CallError, call};
 use super::frame::{self, Frame, Kind};
 use super::handshake::{Facts, Purpose};
 use super::outbox::{Dropped, Outbox};
-use super::questions::Questions;
+use super::pending::PendingRequests;
 use super::send_memory::LaneShare;
 use super::wire::{Ended, Progress, Wire};
 use super::{Event, Inner};
@@ -36,7 +36,7 @@ pub(super) struct Lane {
     pub(super) awaits_seal: Cell<bool>,
     /// Raised when there is something to send.
     filled: Signal,
-    pub(super) questions: Questions,
+    pub(super) pending: PendingRequests,
     traffic: Arc<NodeTraffic>,
     /// Ends the connection, if there is one.
     connection: RefCell<Option<AbortHandle>>,
@@ -58,7 +58,7 @@ impl Lane {
             outbox: RefCell::new(Outbox::new(share)),
             awaits_seal: Cell::default(),
             filled: Signal::default(),
-            questions: Questions::default(),
+            pending: PendingRequests::default(),
             traffic,
             connection: RefCell::default(),
             incarnation: Cell::default(),
@@ -200,7 +200,7 @@ impl Lane {
 
     fn broke(&self, peers: &Inner) {
         self.writing_since.set(None);
-        self.questions.fail_all();
+        self.pending.fail_all();
         let dropped = self.outbox.borrow_mut().broke();
         // Sent messages may have been lost.
         peers.note_broken(self.node, self.core);
@@ -208,7 +208,7 @@ impl Lane {
     }
 
     fn failed(&self, peers: &Inner, error: &CallError) {
-        self.questions.fail_all();
+        self.pending.fail_all();
         let dropped = self.outbox.borrow_mut().failed(Instant::now());
         self.traffic.dropped_messages.add(dropped.len() as u64);
         peers.note_unreachable(self.node, dropped);
@@ -258,11 +258,11 @@ async fn connection(lane: &Lane, mut wire: Wire) -> Ended {
 async fn receive_answers(lane: &Lane, wire: &mut Wire) -> Ended {
     let progress = Progress::default();
     loop {
-        match super::questions::receive(wire, &progress).await {
+        match super::pending::receive(wire, &progress).await {
             Ok(Frame::Response(id, body)) => {
                 lane.traffic.received_bytes.add(progress.bytes.take());
                 lane.traffic.received_frames.add(1);
-                lane.questions.answered(id, body);
+                lane.pending.answered(id, body);
             }
             Ok(_) => return Ended::Frame(frame::FrameError::Body("expected a response frame")),
             Err(ended) => return ended,

@@ -4,8 +4,8 @@
 //! the other direction. Responses to requests return on the request's connection.
 //!
 //! - `handshake`, `frame` and `envelope` are the encodings. `wire` reads them from a socket.
-//! - `dial`, `lane` and `outbox` are the outbound side. `questions` tracks pending requests, and `ask` sends
-//!   those of [`crate::question`].
+//! - `dial`, `lane` and `outbox` are the outbound side. `pending` tracks pending requests, and `ask` sends
+//!   those of [`crate::requests`].
 //! - `route` chooses the lane for a peer with another number of cores.
 //! - `secure` authenticates peers with TLS, and `secret` with a shared secret.
 //! - `accept`, `serve` and `callers` are the inbound side.
@@ -26,8 +26,8 @@ mod host;
 mod lane;
 mod liveness;
 mod outbox;
+pub mod pending;
 pub mod pulse;
-pub mod questions;
 mod recent_lines;
 mod route;
 mod secret;
@@ -53,15 +53,15 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Budget, Class, Signal, spawn_in};
 
 pub use self::accept::{ServiceConnection, run_accept};
-pub use self::ask::ask_question;
-pub(crate) use self::ask::ask_question_at;
+pub use self::ask::ask_peer;
+pub(crate) use self::ask::ask_peer_at;
 use self::callers::Callers;
 pub use self::envelope::{PIECE_MAX_BYTES, RequestEnvelope, ResponseEnvelope};
 use self::handshake::{Facts, VERSIONS};
 pub use self::host::PeerHost;
 use self::lane::Lane;
 pub use self::liveness::{Life, Liveness, PeerState};
-pub use self::questions::AskError;
+pub use self::pending::AskError;
 use self::recent_lines::RecentLines;
 use self::send_memory::LaneShare;
 pub use self::send_memory::SendMemory;
@@ -337,7 +337,7 @@ impl Peers {
         let lanes = std::mem::take(&mut *self.inner.lanes.borrow_mut());
         for running in lanes.into_values() {
             running.task.abort();
-            running.lane.questions.fail_all();
+            running.lane.pending.fail_all();
         }
         self.inner.callers.close_all();
     }

@@ -20,7 +20,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 /// An inherited transaction waits this long for a coordinator that could prove its commit.
 const PROOF_WAIT_MAX: Duration = Duration::from_secs(10);
-const TRANSACTIONS_PER_QUESTION_MAX: usize = 1000;
+const TRANSACTIONS_PER_REQUEST_MAX: usize = 1000;
 
 /// A core's leaders that may have to follow a fork.
 #[derive(Default)]
@@ -125,7 +125,7 @@ async fn check(host: &impl ReplicaHost, due: &BTreeMap<GroupId, Instant>) -> BTr
         checked.push(*group);
     }
 
-    for some in doubts.chunks(TRANSACTIONS_PER_QUESTION_MAX) {
+    for some in doubts.chunks(TRANSACTIONS_PER_REQUEST_MAX) {
         let findings = ask_coordinators(host, some).await;
         let settled =
             join_all(some.iter().zip(findings).map(|(pending, finding)| settle(host, pending, finding))).await;

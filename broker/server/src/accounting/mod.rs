@@ -4,9 +4,9 @@ pub(crate) mod spaces;
 
 use std::time::Duration;
 
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::usage::{NodeUsage, UsageQuestion, Writers};
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::usage::{NodeUsage, UsageQuery, Writers};
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
@@ -19,16 +19,16 @@ use crate::cores::Core;
 /// The interval between the measurements from which stored byte-hours are summed.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The answers of the cluster's nodes to one question.
+/// The answers of the cluster's nodes to one query.
 #[derive(Default)]
 pub(crate) struct Answers {
     pub(crate) of_nodes: Vec<NodeUsage>,
     pub(crate) silent_nodes: Vec<i32>,
 }
 
-pub(crate) async fn ask_all(core: &Core, question: &UsageQuestion) -> Answers {
+pub(crate) async fn ask_all(core: &Core, query: &UsageQuery) -> Answers {
     let nodes: Vec<i32> = core.image().brokers.keys().copied().collect();
-    let asked = nodes.iter().map(|node| ask(core, NodeId(*node), question.clone()));
+    let asked = nodes.iter().map(|node| ask(core, NodeId(*node), query.clone()));
 
     let mut answers = Answers::default();
     for (node, answer) in nodes.iter().zip(join_all(asked).await) {
@@ -40,25 +40,25 @@ pub(crate) async fn ask_all(core: &Core, question: &UsageQuestion) -> Answers {
     answers
 }
 
-async fn ask(core: &Core, node: NodeId, question: UsageQuestion) -> Option<NodeUsage> {
+async fn ask(core: &Core, node: NodeId, query: UsageQuery) -> Option<NodeUsage> {
     if node == core.shared.config.node_id {
-        return within(PEER_ANSWER_TIME_MAX, answer(core, question)).await.flatten();
+        return within(PEER_ANSWER_TIME_MAX, answer(core, query)).await.flatten();
     }
-    match ask_question(core, node, Question::Usage(question), PEER_ANSWER_TIME_MAX).await {
-        Ok(Reply::Usage(usage)) => Some(usage),
+    match ask_peer(core, node, PeerRequest::Usage(query), PEER_ANSWER_TIME_MAX).await {
+        Ok(PeerResponse::Usage(usage)) => Some(usage),
         _ => None,
     }
 }
 
 /// This node's answer, which includes every request that it has completed.
-pub(crate) async fn answer(core: &Core, question: UsageQuestion) -> Option<NodeUsage> {
+pub(crate) async fn answer(core: &Core, query: UsageQuery) -> Option<NodeUsage> {
     let handovers = core.cores().map(|id| core.on(id, async |core| core.clients.tallies.hand_over()));
     join_all(handovers).await.into_iter().collect::<Result<(), _>>().ok()?;
 
-    if matches!(question, UsageQuestion::Totals { .. } | UsageQuestion::Activity { .. }) {
+    if matches!(query, UsageQuery::Totals { .. } | UsageQuery::Activity { .. }) {
         measure(core).await?;
     }
-    core.shared.usage.ask(question).await
+    core.shared.usage.ask(query).await
 }
 
 /// Runs on the first core.
@@ -68,7 +68,7 @@ pub(crate) async fn run_measurements(core: Core) {
     loop {
         sleep(MEASURE_INTERVAL).await;
         if core.image().level >= ClusterLevel::SAFEGUARDS && measure(&core).await.is_some() {
-            let answers = ask_all(&core, &UsageQuestion::Writers).await;
+            let answers = ask_all(&core, &UsageQuery::Writers).await;
             let mut writers = Writers::sum(answers.of_nodes.iter());
             if answers.silent_nodes.is_empty() {
                 last_whole.0.clone_from(&writers.0);

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use thalweg_cluster::controller::{GROUP, propose};
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::usage::Stored;
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::usage::Stored;
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_model::CoreId;
 use thalweg_model::limits::{PEER_ANSWER_TIME_MAX, SPACE_MEASURE_INTERVAL};
 use thalweg_model::metadata::{Command, SpaceChange, SpaceInfo};
@@ -77,8 +77,8 @@ async fn ask(core: &Core, node: NodeId, prefixes: Vec<String>) -> Vec<Stored> {
     if node == core.shared.config.node_id {
         return measure_here(core, &prefixes).await;
     }
-    match ask_question(core, node, Question::Stored(prefixes), PEER_ANSWER_TIME_MAX).await {
-        Ok(Reply::Stored(stored)) => stored,
+    match ask_peer(core, node, PeerRequest::Stored(prefixes), PEER_ANSWER_TIME_MAX).await {
+        Ok(PeerResponse::Stored(stored)) => stored,
         _ => Vec::new(),
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use thalweg_cluster::peer::questions::ask_owner;
+use thalweg_cluster::peer::pending::ask_owner;
 use thalweg_cluster::peer::{AskError, RequestEnvelope, ResponseEnvelope};
 use thalweg_model::metadata::Topic;
 use thalweg_protocol::error::ErrorCode;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use thalweg_cluster::question::transactions::TxnMarker;
+use thalweg_cluster::requests::transactions::TxnMarker;
 use thalweg_coordinator::Guard;
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
 use thalweg_protocol::error::ErrorCode;

@@ -1,7 +1,7 @@
 //! Carries a service's reset of a group to the group's coordinator, and a share group's to its state coordinators too.
 
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_coordinator::group::{GroupReset, GroupShard, OFFSETS_TOPIC};
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
@@ -36,8 +36,8 @@ async fn ask_coordinator(core: &Core, reset: GroupReset) -> Result<(), ErrorCode
         return reset_here(core, reset, version).await;
     }
 
-    let answer = ask_question(core, node, Question::ResetGroup { reset, version }, PEER_ANSWER_TIME_MAX).await;
-    let Ok(Reply::Codes(codes)) = answer else { return Err(ErrorCode::CoordinatorNotAvailable) };
+    let answer = ask_peer(core, node, PeerRequest::ResetGroup { reset, version }, PEER_ANSWER_TIME_MAX).await;
+    let Ok(PeerResponse::Codes(codes)) = answer else { return Err(ErrorCode::CoordinatorNotAvailable) };
     match codes.first().and_then(|code| ErrorCode::from_code(*code)) {
         Some(ErrorCode::None) => Ok(()),
         code => Err(code.unwrap_or(ErrorCode::UnknownServerError)),

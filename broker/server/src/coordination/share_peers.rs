@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thalweg_cluster::leadership::leaders;
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::share::{Kept, ShareName, ShareQuestion, ShareReply};
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::share::{Kept, ShareName, ShareQuery, ShareReply};
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
@@ -50,7 +50,7 @@ impl Core {
     async fn try_share_state(&self, key: &StateKey, ask: Ask) -> Result<Option<KeptState>, ErrorCode> {
         match locate::leader_for(self, STATE_TOPIC, &key.coordinator_key()) {
             Some(node) if node != self.shared.config.node_id => {
-                match self.ask_of_shares(node, ShareQuestion::State(ShareName::of(key), ask)).await? {
+                match self.ask_of_shares(node, ShareQuery::State(ShareName::of(key), ask)).await? {
                     ShareReply::Kept(kept) => Ok(kept),
                     ShareReply::Done => Ok(None),
                     _ => Err(ErrorCode::UnknownServerError),
@@ -64,7 +64,7 @@ impl Core {
     pub(crate) async fn share_group_has_members(&self, group: &StrBytes) -> Result<bool, ErrorCode> {
         match locate::leader_for(self, thalweg_coordinator::group::OFFSETS_TOPIC, group) {
             Some(node) if node != self.shared.config.node_id => {
-                match self.ask_of_shares(node, ShareQuestion::HasMembers(group.to_string())).await? {
+                match self.ask_of_shares(node, ShareQuery::HasMembers(group.to_string())).await? {
                     ShareReply::HasMembers(has) => Ok(has),
                     _ => Err(ErrorCode::UnknownServerError),
                 }
@@ -76,7 +76,7 @@ impl Core {
     /// Collects a group's stored state from all nodes, without the batches.
     pub(crate) async fn share_states(&self, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
         let mut all = share_queries::states_here(self, group).await?;
-        for reply in self.ask_all_of_shares(&ShareQuestion::States(group.to_string())).await {
+        for reply in self.ask_all_of_shares(&ShareQuery::States(group.to_string())).await {
             match reply? {
                 ShareReply::States(states) => all.extend(states),
                 _ => return Err(ErrorCode::UnknownServerError),
@@ -143,7 +143,7 @@ impl Core {
     /// Deletes a group's stored state on all nodes, for all topics or for one. See [`Self::with_share_coordinators`].
     pub(crate) async fn forget_share_states(&self, group: &StrBytes, topic: Option<Uuid>) -> Result<(), ErrorCode> {
         share_queries::forget_here(self, group, topic).await?;
-        for reply in self.ask_all_of_shares(&ShareQuestion::Forget(group.to_string(), topic)).await {
+        for reply in self.ask_all_of_shares(&ShareQuery::Forget(group.to_string(), topic)).await {
             reply?;
         }
         Ok(())
@@ -160,7 +160,7 @@ impl Core {
     ) -> Result<(), ErrorCode> {
         let reload = async {
             share_queries::reload_here(self, group, topic).await?;
-            let replies = self.ask_all_of_shares(&ShareQuestion::Reload(group.to_string(), topic)).await;
+            let replies = self.ask_all_of_shares(&ShareQuery::Reload(group.to_string(), topic)).await;
             replies.into_iter().try_for_each(|reply| reply.map(drop))
         };
         self.with_leaders(partitions.to_vec(), reload).await
@@ -169,45 +169,43 @@ impl Core {
     /// Requests the end offsets of partitions that a peer leads.
     pub(crate) async fn ask_for_ends(&self, node: NodeId, of: Vec<(Uuid, i32)>) -> Result<Vec<i64>, ErrorCode> {
         let count = of.len();
-        match self.ask_of_shares(node, ShareQuestion::Ends(of)).await? {
+        match self.ask_of_shares(node, ShareQuery::Ends(of)).await? {
             ShareReply::Ends(ends) if ends.len() == count => Ok(ends),
             _ => Err(ErrorCode::UnknownServerError),
         }
     }
 
-    async fn ask_all_of_shares(&self, question: &ShareQuestion) -> Vec<Result<ShareReply, ErrorCode>> {
+    async fn ask_all_of_shares(&self, query: &ShareQuery) -> Vec<Result<ShareReply, ErrorCode>> {
         let nodes = leaders::other_nodes(self).into_iter().filter(|node| !self.peers.is_down(*node));
-        join_all(nodes.map(|node| self.ask_of_shares(node, question.clone()))).await
+        join_all(nodes.map(|node| self.ask_of_shares(node, query.clone()))).await
     }
 
-    async fn ask_of_shares(&self, node: NodeId, question: ShareQuestion) -> Result<ShareReply, ErrorCode> {
-        match ask_question(self, node, Question::Share(question), PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Share(ShareReply::Failed(code))) => {
+    async fn ask_of_shares(&self, node: NodeId, query: ShareQuery) -> Result<ShareReply, ErrorCode> {
+        match ask_peer(self, node, PeerRequest::Share(query), PEER_ANSWER_TIME_MAX).await {
+            Ok(PeerResponse::Share(ShareReply::Failed(code))) => {
                 Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
             }
-            Ok(Reply::Share(reply)) => Ok(reply),
+            Ok(PeerResponse::Share(reply)) => Ok(reply),
             Ok(_) => Err(ErrorCode::UnknownServerError),
             Err(_) => Err(ErrorCode::CoordinatorNotAvailable),
         }
     }
 
-    pub(crate) async fn answer_of_shares(&self, question: ShareQuestion) -> ShareReply {
+    pub(crate) async fn answer_of_shares(&self, query: ShareQuery) -> ShareReply {
         let text = StrBytes::from_string;
-        let answer = match question {
-            ShareQuestion::State(name, ask) => self.share_state_here(&name.key(), ask).await.map(ShareReply::Kept),
-            ShareQuestion::States(group) => {
-                share_queries::states_here(self, &text(group)).await.map(ShareReply::States)
-            }
-            ShareQuestion::Forget(group, topic) => {
+        let answer = match query {
+            ShareQuery::State(name, ask) => self.share_state_here(&name.key(), ask).await.map(ShareReply::Kept),
+            ShareQuery::States(group) => share_queries::states_here(self, &text(group)).await.map(ShareReply::States),
+            ShareQuery::Forget(group, topic) => {
                 share_queries::forget_here(self, &text(group), topic).await.map(|()| ShareReply::Done)
             }
-            ShareQuestion::Reload(group, topic) => {
+            ShareQuery::Reload(group, topic) => {
                 share_queries::reload_here(self, &text(group), topic).await.map(|()| ShareReply::Done)
             }
-            ShareQuestion::HasMembers(group) => {
+            ShareQuery::HasMembers(group) => {
                 share_queries::has_members_here(self, &text(group)).await.map(ShareReply::HasMembers)
             }
-            ShareQuestion::Ends(of) => Ok(ShareReply::Ends(share_queries::ends_here(self, &of).await)),
+            ShareQuery::Ends(of) => Ok(ShareReply::Ends(share_queries::ends_here(self, &of).await)),
         };
         answer.unwrap_or_else(ShareReply::failed)
     }

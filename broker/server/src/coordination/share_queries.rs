@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use thalweg_cluster::question::share::{Kept, ShareName};
+use thalweg_cluster::requests::share::{Kept, ShareName};
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{STATE_TOPIC, ShareStateShard, StateKey};

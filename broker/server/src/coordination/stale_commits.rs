@@ -3,8 +3,8 @@
 //! A mirror's records keep their source's epochs, and a restored log knows nothing of other restores. So the metadata
 //! cannot tell every such position, and the partition's leader decides from its log.
 
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::{DoubtfulCommit, Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::{DoubtfulCommit, PeerRequest, PeerResponse};
 use thalweg_coordinator::group::FENCED_MS;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::{ClusterImage, Fork, ForkCause, ForkNumber, Forks};
@@ -126,13 +126,13 @@ async fn limits_at(core: &Core, leader: Option<NodeId>, commits: Vec<DoubtfulCom
         return limits_here(core, &commits).await;
     }
 
-    match ask_question(core, leader, Question::CommitLimits(commits), PEER_ANSWER_TIME_MAX).await {
-        Ok(Reply::CommitLimits(limits)) => limits,
+    match ask_peer(core, leader, PeerRequest::CommitLimits(commits), PEER_ANSWER_TIME_MAX).await {
+        Ok(PeerResponse::CommitLimits(limits)) => limits,
         _ => Vec::new(),
     }
 }
 
-/// The answer to [`Question::CommitLimits`].
+/// The answer to [`PeerRequest::CommitLimits`].
 pub async fn limits_here(core: &Core, commits: &[DoubtfulCommit]) -> Vec<Option<i64>> {
     let limits = commits.iter().copied().map(|commit| async move {
         let group = GroupId(commit.group);

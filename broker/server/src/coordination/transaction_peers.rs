@@ -1,8 +1,8 @@
 //! Transaction requests between a coordinator and partition leaders on other nodes.
 
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::transactions::{Marking, Vouching};
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::transactions::{Marking, Vouching};
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_coordinator::transaction::{
     OpenTransaction, Producer, STATE_TOPIC, TransactionShard, TransactionStatus, TransactionVersion,
 };
@@ -21,8 +21,8 @@ use crate::cores::Core;
 impl Core {
     /// Returns one code per partition: COORDINATOR_NOT_AVAILABLE if the coordinator is unreachable.
     pub(crate) async fn ask_to_vouch(&self, node: NodeId, vouching: Vouching, count: usize) -> Vec<ErrorCode> {
-        match ask_question(self, node, Question::Vouch(vouching), PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Codes(codes)) if codes.len() == count => from_wire(&codes),
+        match ask_peer(self, node, PeerRequest::Vouch(vouching), PEER_ANSWER_TIME_MAX).await {
+            Ok(PeerResponse::Codes(codes)) if codes.len() == count => from_wire(&codes),
             _ => vec![ErrorCode::CoordinatorNotAvailable; count],
         }
     }
@@ -70,8 +70,10 @@ impl Core {
     /// Requests markers in partitions that a peer leads. The results are in request order.
     pub(crate) async fn ask_to_mark(&self, node: NodeId, marking: Marking) -> Vec<Result<(), ErrorCode>> {
         let count = marking.groups.len();
-        match ask_question(self, node, Question::Mark(marking), PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Codes(codes)) if codes.len() == count => from_wire(&codes).into_iter().map(result).collect(),
+        match ask_peer(self, node, PeerRequest::Mark(marking), PEER_ANSWER_TIME_MAX).await {
+            Ok(PeerResponse::Codes(codes)) if codes.len() == count => {
+                from_wire(&codes).into_iter().map(result).collect()
+            }
             _ => vec![Err(ErrorCode::NotLeaderOrFollower); count],
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future;
 use thalweg_cluster::Stopping;
 use thalweg_cluster::controller::propose;
-use thalweg_cluster::question::transactions::TxnMarker;
+use thalweg_cluster::requests::transactions::TxnMarker;
 use thalweg_coordinator::transaction::{
     Effect, Marking, Response, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard, TransactionVersion,
 };
@@ -124,7 +124,7 @@ impl Core {
         let version = i8::try_from(marking.version.level()).unwrap_or(i8::MAX);
         let elsewhere = by_node.into_iter().map(|(node, partitions)| async move {
             let groups = partitions.iter().map(|(group, _)| group.0).collect();
-            let asked = thalweg_cluster::question::transactions::Marking { marker, version, groups };
+            let asked = thalweg_cluster::requests::transactions::Marking { marker, version, groups };
             let answers = core.ask_to_mark(node, asked).await;
             core.report_marked(
                 hosted,

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use thalweg_cluster::clocks::{Answer, ClockHost, Comparison, NodeClock, ROUND_INTERVAL, compare, host_date};
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_coordinator::CLOCK_TOLERANCE_MS;
 use thalweg_messages::admin::Concern;
 use thalweg_protocol::{NodeId, TimestampMs};
@@ -47,8 +47,8 @@ impl ClockHost for Core {
             return Answer::Silent;
         }
 
-        match ask_question(self, node, Question::Date, ANSWER_TIME_MAX).await {
-            Ok(Reply::Date(date_ms)) => Answer::Date(TimestampMs(date_ms)),
+        match ask_peer(self, node, PeerRequest::Date, ANSWER_TIME_MAX).await {
+            Ok(PeerResponse::Date(date_ms)) => Answer::Date(TimestampMs(date_ms)),
             _ => Answer::Silent,
         }
     }

@@ -11,10 +11,10 @@ use thalweg_cluster::controller::{Controller, propose, publish};
 use thalweg_cluster::identity::ClusterIdentity;
 use thalweg_cluster::leadership::{LeadershipHost, LeadershipWork};
 use thalweg_cluster::membership::lost_majority::ask_to_rejoin;
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::members::Joining;
-use thalweg_cluster::question::metadata::MetadataHere;
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::members::Joining;
+use thalweg_cluster::requests::metadata::MetadataHere;
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_cluster::{ClusterHost, Stopping};
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_model::CoreId;
@@ -148,13 +148,13 @@ impl MetadataHost for Core {
     }
 
     async fn ask_metadata(&self, node: NodeId) -> Option<MetadataHere> {
-        let answer = ask_question(self, node, Question::Metadata, PEER_ANSWER_TIME_MAX).await;
-        if let Ok(Reply::Metadata(there)) = answer { Some(there) } else { None }
+        let answer = ask_peer(self, node, PeerRequest::Metadata, PEER_ANSWER_TIME_MAX).await;
+        if let Ok(PeerResponse::Metadata(there)) = answer { Some(there) } else { None }
     }
 
     async fn ask_promise(&self, node: NodeId, generation: Generation) -> Result<(), String> {
-        let answer = ask_question(self, node, Question::Promise(generation), PEER_ANSWER_TIME_MAX).await;
-        if let Ok(Reply::Refused(why)) = answer { Err(why) } else { Ok(()) }
+        let answer = ask_peer(self, node, PeerRequest::Promise(generation), PEER_ANSWER_TIME_MAX).await;
+        if let Ok(PeerResponse::Refused(why)) = answer { Err(why) } else { Ok(()) }
     }
 
     fn ask_to_join(&self, wanted: Generation) -> impl Future<Output = Option<Lineage>> {

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use thalweg_cluster::controller::recovery::Subject;
 use thalweg_cluster::controller::{GROUP, propose, snapshot};
 use thalweg_cluster::leadership::{last_resort, leaders};
-use thalweg_cluster::peer::questions::ask_owner;
-use thalweg_cluster::peer::{RequestEnvelope, ResponseEnvelope, ask_question};
-use thalweg_cluster::question::transactions::TxnMarker;
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::pending::ask_owner;
+use thalweg_cluster::peer::{RequestEnvelope, ResponseEnvelope, ask_peer};
+use thalweg_cluster::requests::transactions::TxnMarker;
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_coordinator::transaction::{OpenTransaction, TransactionStatus};
 use thalweg_model::config::Config;
 use thalweg_model::limits::{PEER_ANSWER_TIME_MAX, PIECE_ANSWER_TIME_MAX};
@@ -160,10 +160,10 @@ impl ReplicaHost for Core {
         let reply = if node == self.shared.config.node_id {
             Ok(last_resort::log_ends(self, vec![group.0]).await)
         } else {
-            ask_question(self, node, Question::Ends(vec![group.0]), PEER_ANSWER_TIME_MAX).await
+            ask_peer(self, node, PeerRequest::Ends(vec![group.0]), PEER_ANSWER_TIME_MAX).await
         };
         match reply {
-            Ok(Reply::Ends(ends)) => {
+            Ok(PeerResponse::Ends(ends)) => {
                 ends.first().map_or(Holding::Unknown, |end| end.map_or(Holding::Nothing, Holding::Log))
             }
             _ => Holding::Unknown,
@@ -179,8 +179,8 @@ impl ReplicaHost for Core {
         if node == self.shared.config.node_id {
             return self.transaction_statuses(group, open).await.ok();
         }
-        match ask_question(self, node, Question::Transactions { group: group.0, open }, PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Transactions(statuses)) => Some(statuses),
+        match ask_peer(self, node, PeerRequest::Transactions { group: group.0, open }, PEER_ANSWER_TIME_MAX).await {
+            Ok(PeerResponse::Transactions(statuses)) => Some(statuses),
             _ => None,
         }
     }

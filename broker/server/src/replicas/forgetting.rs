@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_messages::admin::Concern;
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
@@ -25,10 +25,10 @@ const REPORTS_BETWEEN_LINES: u64 = 30;
 
 impl WitnessHost for Core {
     async fn tell_runs(&self, node: NodeId, runs: Runs) -> Option<Result<(), Contradiction>> {
-        let question = Question::Runs { node: self.shared.config.node_id.0, runs };
-        match ask_question(self, node, question, PEER_ANSWER_TIME_MAX).await.ok()? {
-            Reply::Contradicted(contradiction) => Some(Err(contradiction)),
-            Reply::Done => Some(Ok(())),
+        let question = PeerRequest::Runs { node: self.shared.config.node_id.0, runs };
+        match ask_peer(self, node, question, PEER_ANSWER_TIME_MAX).await.ok()? {
+            PeerResponse::Contradicted(contradiction) => Some(Err(contradiction)),
+            PeerResponse::Done => Some(Ok(())),
             _ => None,
         }
     }
@@ -41,10 +41,10 @@ impl WitnessHost for Core {
     }
 }
 
-/// Answers [`Question::Runs`].
-pub(crate) fn hear_runs(shared: &Shared, node: NodeId, runs: &Runs) -> Reply {
+/// Answers [`PeerRequest::Runs`].
+pub(crate) fn hear_runs(shared: &Shared, node: NodeId, runs: &Runs) -> PeerResponse {
     let contradiction = shared.witness.as_ref().and_then(|witness| witness.hear(node, runs).err());
-    contradiction.map_or(Reply::Done, Reply::Contradicted)
+    contradiction.map_or(PeerResponse::Done, PeerResponse::Contradicted)
 }
 
 /// Gives a core's write-ahead log its identity, before any replica opens.

@@ -4,8 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_model::CoreId;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::sleep;
@@ -65,9 +65,9 @@ impl DriveHost for Core {
     }
 
     async fn exchange_reports(&self, node: NodeId, own: DriveReport) -> Option<DriveReport> {
-        let question = Question::Drives { node: self.shared.config.node_id.0, report: own };
-        match ask_question(self, node, question, ANSWER_TIME_MAX).await {
-            Ok(Reply::Drives(report)) => Some(report),
+        let question = PeerRequest::Drives { node: self.shared.config.node_id.0, report: own };
+        match ask_peer(self, node, question, ANSWER_TIME_MAX).await {
+            Ok(PeerResponse::Drives(report)) => Some(report),
             Ok(_) | Err(_) => None,
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_cluster::question::lag::{Backlog, Position};
+use thalweg_cluster::requests::lag::{Backlog, Position};
 use thalweg_coordinator::group::{GroupShard, GroupSummary, OFFSETS_TOPIC};
 use thalweg_model::config::monitoring::Detail;
 use thalweg_model::metadata::{ClusterImage, Topic};

@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_admin::groups::lag::{missed, unread, waits_at};
-use thalweg_cluster::peer::ask_question;
-use thalweg_cluster::question::lag::{Backlog, Position};
-use thalweg_cluster::question::{Question, Reply};
+use thalweg_cluster::peer::ask_peer;
+use thalweg_cluster::requests::lag::{Backlog, Position};
+use thalweg_cluster::requests::{PeerRequest, PeerResponse};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::records::BatchHeader;
@@ -20,9 +20,9 @@ use super::per_core::ITEMS_PER_STEP;
 use crate::cores::Core;
 use crate::metrics::recorder::Timestamps;
 
-const POSITIONS_PER_QUESTION: usize = 1024;
+const POSITIONS_PER_REQUEST: usize = 1024;
 
-/// A core reads timestamps for one question for this time. The other positions get a lag without an age.
+/// A core reads timestamps for one request for this time. The other positions get a lag without an age.
 const READ_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// A scrape waits this long for a page of a list of remote segments. A later scrape finds it in the cache.
@@ -36,13 +36,13 @@ const TIMESTAMPS_KEPT_MAX: usize = 1 << 15;
 /// Asks a leader. Omits the positions that it does not serve, and all that remain after a failure.
 pub(super) async fn backlogs_on(core: &Core, node: NodeId, positions: &[Position]) -> Vec<(Position, Backlog)> {
     let mut found = Vec::with_capacity(positions.len());
-    for some in positions.chunks(POSITIONS_PER_QUESTION).map(<[_]>::to_vec) {
+    for some in positions.chunks(POSITIONS_PER_REQUEST).map(<[_]>::to_vec) {
         if node == core.shared.config.node_id {
             found.extend(backlogs_here(core, some).await);
             continue;
         }
-        let reply = ask_question(core, node, Question::Backlogs(some), PEER_ANSWER_TIME_MAX).await;
-        let Ok(Reply::Backlogs(backlogs)) = reply else { break };
+        let reply = ask_peer(core, node, PeerRequest::Backlogs(some), PEER_ANSWER_TIME_MAX).await;
+        let Ok(PeerResponse::Backlogs(backlogs)) = reply else { break };
         found.extend(backlogs);
     }
     found

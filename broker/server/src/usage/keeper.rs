@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures::channel::oneshot;
 use thalweg_cluster::LocalNode;
-use thalweg_cluster::question::usage::{NodeUsage, UsageQuestion, Writers};
+use thalweg_cluster::requests::usage::{NodeUsage, UsageQuery, Writers};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_raft_types::GroupId;
 
@@ -31,7 +31,7 @@ enum Message {
     Tallies(Vec<Tally>),
     Sizes(Vec<(GroupId, u64)>),
     Charge(Writers, Duration),
-    Question(UsageQuestion, oneshot::Sender<NodeUsage>),
+    Query(UsageQuery, oneshot::Sender<NodeUsage>),
     Stop,
 }
 
@@ -74,9 +74,9 @@ impl Inbox {
     }
 
     /// `None` if the keeper does not keep up, or has stopped.
-    pub(crate) async fn ask(&self, question: UsageQuestion) -> Option<NodeUsage> {
+    pub(crate) async fn ask(&self, query: UsageQuery) -> Option<NodeUsage> {
         let (sender, answer) = oneshot::channel();
-        self.sender.try_send(Message::Question(question, sender)).ok()?;
+        self.sender.try_send(Message::Query(query, sender)).ok()?;
         answer.await.ok()
     }
 }
@@ -174,7 +174,7 @@ impl Books {
                 Some(Message::Tallies(tallies)) => self.ledger.add(tallies, &[&image, &self.image, &older], now_ms),
                 Some(Message::Sizes(sizes)) => self.ledger.set_sizes(&sizes, &image),
                 Some(Message::Charge(writers, span)) => self.ledger.charge(&writers, span, &image, now_ms),
-                Some(Message::Question(question, sender)) => drop(sender.send(self.ledger.answer(&question))),
+                Some(Message::Query(query, sender)) => drop(sender.send(self.ledger.answer(&query))),
                 Some(Message::Stop) => return self.save(now_ms, true),
                 None => {}
             }

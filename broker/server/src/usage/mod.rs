@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Produce, Fetch ─► a core's Tallies ─► every few seconds ─► Inbox ─► the keeper's thread: Ledger ─► file
-//!                                       a question ────────────┘
+//!                                       a query ───────────────┘
 //! ```
 //!
 //! A request only adds to a tally of its core. Names are resolved on the keeper's thread, and no core waits for it.

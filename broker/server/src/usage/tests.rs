@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_cluster::question::usage::{UsageQuestion, Writers};
+use thalweg_cluster::requests::usage::{UsageQuery, Writers};
 use thalweg_messages::space::Space;
 use thalweg_messages::usage::DAY_MS;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, SpaceChange};
@@ -19,7 +19,7 @@ use crate::metrics::ClientName;
 const TOPIC: Uuid = Uuid::from_u128(1);
 const GROUP: GroupId = GroupId(1);
 const NOON_MS: i64 = 20_000 * DAY_MS + DAY_MS / 2;
-const ALL_DAYS: UsageQuestion = UsageQuestion::Totals { since_ms: 0, until_ms: i64::MAX };
+const ALL_DAYS: UsageQuery = UsageQuery::Totals { since_ms: 0, until_ms: i64::MAX };
 
 fn register(image: &mut ClusterImage, node_id: i32, directory: u128) {
     let directory_id = Uuid::from_u128(directory);
@@ -52,7 +52,7 @@ fn a_period_has_its_days_and_a_topics_size_is_divided_among_its_writers() {
     ledger.add(vec![written("ann", 200), written("bob", 100)], &[&image], NOON_MS);
 
     // Another node leads the partition by now.
-    let writers = Writers::sum([ledger.answer(&UsageQuestion::Writers)].iter());
+    let writers = Writers::sum([ledger.answer(&UsageQuery::Writers)].iter());
     assert_eq!(writers.shares(TOPIC, 1_001), [("ann", 750), ("bob", 251)]);
     let mut leader = Ledger::default();
     leader.follow(&image, NOON_MS);
@@ -60,7 +60,7 @@ fn a_period_has_its_days_and_a_topics_size_is_divided_among_its_writers() {
     leader.charge(&writers, Duration::from_mins(15), &image, NOON_MS);
     assert_eq!(leader.answer(&ALL_DAYS).totals[0].volume.stored_byte_hours.to_string(), "187.5");
 
-    let today = ledger.answer(&UsageQuestion::Totals { since_ms: NOON_MS, until_ms: NOON_MS + 1 }).totals;
+    let today = ledger.answer(&UsageQuery::Totals { since_ms: NOON_MS, until_ms: NOON_MS + 1 }).totals;
     let row = |at: usize| (&*today[at].space, &*today[at].user, today[at].volume.written_bytes);
     assert_eq!([row(0), row(1)], [("shop/shop.", "ann", 200), ("shop/shop.", "bob", 100)]);
     assert_eq!(ledger.answer(&ALL_DAYS).totals[0].volume.written_bytes, 300);
@@ -75,10 +75,10 @@ fn the_file_is_found_behind_a_new_drive_and_a_crash_is_named() {
     LedgerFile::in_dir(dir.path()).save(&ledger, NOON_MS, false).unwrap();
 
     let ledger = load(&[dir.path().join("new"), dir.path().to_owned()], 1, NOON_MS + 9);
-    let answer = ledger.answer(&UsageQuestion::Activity { since_ms: NOON_MS });
+    let answer = ledger.answer(&UsageQuery::Activity { since_ms: NOON_MS });
     assert_eq!(answer.activity[&TOPIC].last_use_ms, Some(NOON_MS));
     assert!(answer.gaps[0].contains("node 1 did not stop cleanly"));
-    assert!(ledger.answer(&UsageQuestion::Activity { since_ms: NOON_MS + 9 }).gaps.is_empty());
+    assert!(ledger.answer(&UsageQuery::Activity { since_ms: NOON_MS + 9 }).gaps.is_empty());
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn the_budget_drops_old_accounts_and_keeps_the_sums() {
         ledger.keep_within(100_000, NOON_MS + number);
     }
 
-    let answer = ledger.answer(&UsageQuestion::Accounts { topics: vec![TOPIC], user: None, since_ms: 0 });
+    let answer = ledger.answer(&UsageQuery::Accounts { topics: vec![TOPIC], user: None, since_ms: 0 });
     assert!((50..200).contains(&answer.accounts.len()), "{}", answer.accounts.len());
     assert!(answer.accounts.iter().any(|(_, user, _)| user == "user-1999"));
     assert!(answer.gaps[0].contains("for lack of memory"));
@@ -114,7 +114,7 @@ fn a_node_that_returns_without_its_data_is_a_loss_also_after_a_restart() {
 
     register(&mut image, 2, 2);
     ledger.follow(&image, NOON_MS + 7);
-    let answer = ledger.answer(&UsageQuestion::Activity { since_ms: 0 });
+    let answer = ledger.answer(&UsageQuery::Activity { since_ms: 0 });
     assert_eq!(answer.last_loss_ms, Some(NOON_MS + 7));
     assert_eq!(
         (answer.activity[&TOPIC].first_seen_ms, answer.activity[&TOPIC].last_use_ms),
@@ -139,7 +139,7 @@ fn the_first_version_of_the_file_opens() {
     std::fs::write(file.path(), stored).unwrap();
 
     let ledger = load(&[dir.path().to_owned()], 1, 10);
-    let accounts = ledger.answer(&UsageQuestion::Accounts { topics: vec![TOPIC], user: None, since_ms: 0 }).accounts;
+    let accounts = ledger.answer(&UsageQuery::Accounts { topics: vec![TOPIC], user: None, since_ms: 0 }).accounts;
     assert_eq!((accounts[0].2.read_bytes, &accounts[0].2.producer_ids), (4, &vec![7]));
     assert_eq!(ledger.answer(&ALL_DAYS).totals[0].volume.written_bytes, 3);
 }

@@ -22,9 +22,9 @@ type Work = Box<dyn FnOnce(Local) -> LocalBoxFuture<'static, ()> + Send>;
 
 /// The first thread's handles to the others.
 #[derive(Default)]
-pub(super) struct Threads(RefCell<Vec<mpsc::Sender<Question>>>);
+pub(super) struct Threads(RefCell<Vec<mpsc::Sender<ProgressQuery>>>);
 
-struct Question {
+struct ProgressQuery {
     link: String,
     reply: Reply<Progress>,
 }
@@ -67,9 +67,9 @@ impl Threads {
 
     /// Asks each thread now, because a switch must not act on an earlier report.
     pub(super) async fn progress(&self, first: &Node<Local>, link: &str) -> Progress {
-        let ask = async |thread: mpsc::Sender<Question>| {
+        let ask = async |thread: mpsc::Sender<ProgressQuery>| {
             let (reply, replied) = oneshot::channel();
-            thread.send(Question { link: link.to_owned(), reply }).await.ok()?;
+            thread.send(ProgressQuery { link: link.to_owned(), reply }).await.ok()?;
             replied.await.ok()
         };
         let threads = self.0.borrow().clone();
@@ -78,9 +78,9 @@ impl Threads {
     }
 }
 
-async fn copy(node: Node<Local>, mut questions: mpsc::Receiver<Question>) {
+async fn copy(node: Node<Local>, mut questions: mpsc::Receiver<ProgressQuery>) {
     let answer = async {
-        while let Some(Question { link, reply }) = questions.recv().await {
+        while let Some(ProgressQuery { link, reply }) = questions.recv().await {
             let _asker_has_left = reply.send(node.progress(&link));
         }
     };

@@ -48,7 +48,7 @@ pub(crate) struct Chosen {
 }
 
 #[derive(PartialEq, Eq, Hash)]
-struct Question {
+struct SchemaQuery {
     user: Principal,
     address: IpAddr,
     subject: String,
@@ -67,7 +67,7 @@ pub(crate) struct Schemas {
     broker: Broker,
     /// Each waits for one decoder.
     workers: Workers,
-    recent: RefCell<HashMap<Question, Rc<Chosen>>>,
+    recent: RefCell<HashMap<SchemaQuery, Rc<Chosen>>>,
 }
 
 impl Schemas {
@@ -76,7 +76,7 @@ impl Schemas {
     }
 
     pub(crate) async fn choose(&self, caller: &Caller, subject: String, choice: Choice) -> Result<Rc<Chosen>> {
-        let question = Question { user: caller.principal.clone(), address: caller.address.ip(), subject, choice };
+        let question = SchemaQuery { user: caller.principal.clone(), address: caller.address.ip(), subject, choice };
         if let Some(known) = self.recent.borrow().get(&question).filter(|known| known.at.elapsed() < REMEMBERED_FOR) {
             return Ok(Rc::clone(known));
         }
@@ -88,7 +88,7 @@ impl Schemas {
         Ok(chosen)
     }
 
-    fn remember(&self, question: Question, chosen: &Rc<Chosen>) {
+    fn remember(&self, question: SchemaQuery, chosen: &Rc<Chosen>) {
         let is_suitable = match &question.choice {
             Choice::Text(_, text) => text.len() <= REMEMBERED_TEXT_BYTES_MAX,
             Choice::Id(_) | Choice::Version(_) => true,
@@ -101,7 +101,7 @@ impl Schemas {
         }
     }
 
-    async fn look_up(&self, caller: &Caller, Question { subject, choice, .. }: &Question) -> Result<Registered> {
+    async fn look_up(&self, caller: &Caller, SchemaQuery { subject, choice, .. }: &SchemaQuery) -> Result<Registered> {
         let versions = format!("subjects/{}/versions", escaped(subject));
         match choice {
             Choice::Text(format, text) => {

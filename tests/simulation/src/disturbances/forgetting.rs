@@ -26,7 +26,7 @@ use crate::faults::Fault;
 use crate::joining::{CONTROLLER_DIR, restore_voters};
 use crate::machine::Machine;
 use crate::model::Verdict;
-use crate::network::{Answer, Question};
+use crate::network::{SimRequest, SimResponse};
 use crate::process::{Birth, DATA_DIR, SPARE_DIR, SimCore, store_config};
 use crate::run::{HOSTS, Run};
 use crate::seen::Count;
@@ -264,8 +264,8 @@ impl SimCore {
         Ok(())
     }
 
-    pub(crate) fn hear_runs(&self, node: NodeId, runs: &Runs) -> Option<Answer> {
-        Some(Answer::Heard(self.replicas.gate.witness()?.hear(node, runs)))
+    pub(crate) fn hear_runs(&self, node: NodeId, runs: &Runs) -> Option<SimResponse> {
+        Some(SimResponse::Heard(self.replicas.gate.witness()?.hear(node, runs)))
     }
 }
 
@@ -274,8 +274,8 @@ impl WitnessHost for SimCore {
         if self.birth.fault == Fault::UnaskedPeers {
             return Some(Ok(()));
         }
-        let answer = self.ask_peer(node, Question::Runs { start: self.birth.number, runs }).await?;
-        if let Answer::Heard(heard) = answer { Some(heard) } else { None }
+        let answer = self.ask_peer(node, SimRequest::Runs { start: self.birth.number, runs }).await?;
+        if let SimResponse::Heard(heard) = answer { Some(heard) } else { None }
     }
 
     fn restart(&self) {

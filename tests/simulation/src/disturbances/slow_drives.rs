@@ -18,7 +18,7 @@ use thalweg_storage::io::sim::{Access, Brake, SimRandom, Slowness};
 use crate::draw::choices::Choose as _;
 use crate::faults::Fault;
 use crate::model::Verdict;
-use crate::network::{Answer, Question};
+use crate::network::{SimRequest, SimResponse};
 use crate::process::{DATA_DIR, SPARE_DIR, SimCore};
 use crate::run::{HOSTS, Run};
 use crate::seen::Count;
@@ -98,8 +98,8 @@ impl SimCore {
         }
     }
 
-    pub(crate) fn answer_drives(&self, asker: NodeId, report: DriveReport) -> Answer {
-        Answer::Drives(self.with_watch(|watch| watch.answer(asker, report, self.instant())))
+    pub(crate) fn answer_drives(&self, asker: NodeId, report: DriveReport) -> SimResponse {
+        SimResponse::Drives(self.with_watch(|watch| watch.answer(asker, report, self.instant())))
     }
 }
 
@@ -122,7 +122,7 @@ impl DriveHost for SimCore {
         if self.birth.fault == Fault::UncomparedDrives {
             return Some(DriveReport::default());
         }
-        let Answer::Drives(report) = self.ask_peer(node, Question::Drives(own)).await? else { return None };
+        let SimResponse::Drives(report) = self.ask_peer(node, SimRequest::Drives(own)).await? else { return None };
         Some(report)
     }
 

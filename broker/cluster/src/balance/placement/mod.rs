@@ -16,7 +16,7 @@ use thalweg_raft_types::GroupId;
 
 use crate::census::{Census, Count, Holdings, Role, each_replica};
 use crate::controller::ClusterHost;
-use crate::question::load::Space;
+use crate::requests::load::Space;
 
 /// Nodes count as equally loaded within their mean load divided by this. That leaves a choice among their cores.
 const TOLERANCE_SHARE: i64 = 32;

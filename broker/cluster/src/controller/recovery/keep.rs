@@ -18,7 +18,7 @@ use super::{Lineage, MetadataHost};
 use crate::controller::told::changes_in;
 use crate::controller::{Controller, GROUP, snapshot};
 use crate::generations::PROMISE_TIME;
-use crate::question::metadata::{Change, MetadataHere};
+use crate::requests::metadata::{Change, MetadataHere};
 
 /// The limit on the log entries scanned for recent changes.
 const ENTRIES_READ_MAX: u64 = 1000;

@@ -21,7 +21,7 @@ use thalweg_replica::replication::ReplicaHost;
 pub use self::keep::{describe, is_recovering, keep_here, may_propose, promise, report};
 use super::Controller;
 pub use crate::generations::{Generations, Lineage, Subject};
-use crate::question::metadata::MetadataHere;
+use crate::requests::metadata::MetadataHere;
 
 /// A handle to the core with the controller.
 pub trait MetadataHost: ReplicaHost {

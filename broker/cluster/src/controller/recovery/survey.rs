@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_messages::admin::{MetadataChange, MetadataNode, MetadataReport};
 use thalweg_model::metadata::Generation;
 
-use crate::question::metadata::{Change, MetadataHere};
+use crate::requests::metadata::{Change, MetadataHere};
 
 /// The limit on the changes that a report lists.
 pub(super) const CHANGES_MAX: usize = 10;

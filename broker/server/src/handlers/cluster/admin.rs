@@ -10,7 +10,7 @@ use thalweg_cluster::balance::report::ask_balancer;
 use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_cluster::leadership::last_resort;
 use thalweg_cluster::membership::lost_majority;
-use thalweg_cluster::question::admin::{decode_request, encode_reply};
+use thalweg_cluster::requests::admin::{decode_request, encode_reply};
 use thalweg_messages::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEncryption, NodeState, PartitionFork};
 use thalweg_messages::relay::Relayed;
 use thalweg_model::limits::ELECTIONS_TIME_MAX;

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use indexmap::{IndexMap, IndexSet};
 use thalweg_cluster::leadership::elections::ask_to_elect;
-use thalweg_cluster::question::Election;
-use thalweg_model::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
+use thalweg_cluster::requests::Election;
+use thalweg_model::limits::{ELECTIONS_PER_REQUEST_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -333,7 +333,7 @@ async fn move_all(
     };
     let asked = moves.into_iter().map(|(node, moves)| async move {
         let mut outcomes = Vec::with_capacity(moves.len());
-        for part in moves.chunks(ELECTIONS_PER_QUESTION_MAX) {
+        for part in moves.chunks(ELECTIONS_PER_REQUEST_MAX) {
             let elections = part.iter().map(|(_, election)| *election).collect();
             let codes = ask_to_elect(core, node, elections).await;
             outcomes.extend(part.iter().map(|(slot, _)| *slot).zip(codes.into_iter().map(outcome)));

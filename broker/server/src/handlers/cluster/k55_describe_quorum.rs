@@ -9,7 +9,7 @@
 
 use thalweg_cluster::controller::LOG_TOPIC;
 use thalweg_cluster::membership::voters::ask_quorum;
-use thalweg_cluster::question::metadata::{QuorumMember, QuorumState};
+use thalweg_cluster::requests::metadata::{QuorumMember, QuorumState};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;

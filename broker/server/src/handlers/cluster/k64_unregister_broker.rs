@@ -6,7 +6,7 @@
 
 use thalweg_cluster::controller::propose;
 use thalweg_cluster::membership::voters::ask_to_place;
-use thalweg_cluster::question::members::{Placing, Standing};
+use thalweg_cluster::requests::members::{Placing, Standing};
 use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;

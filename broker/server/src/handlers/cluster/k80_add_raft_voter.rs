@@ -9,7 +9,7 @@
 //! - v1 allows a response before the change is committed (KIP-1186); Thalweg always waits for the commit
 
 use thalweg_cluster::membership::voters::ask_to_place;
-use thalweg_cluster::question::members::{Placing, Standing};
+use thalweg_cluster::requests::members::{Placing, Standing};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};

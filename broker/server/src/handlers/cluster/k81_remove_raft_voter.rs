@@ -4,7 +4,7 @@
 //! would leave no majority of voters up, which includes removing the last voter. A leader transfers leadership before
 //! its demotion.
 
-use thalweg_cluster::question::members::{Placing, Standing};
+use thalweg_cluster::requests::members::{Placing, Standing};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use thalweg_protocol::{StrBytes, VersionRange};

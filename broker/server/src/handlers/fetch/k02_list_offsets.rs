@@ -40,7 +40,7 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// The query for one partition.
 #[derive(Clone, Copy)]
-struct Question {
+struct OffsetQuery {
     timestamp: i64,
     epoch: EpochCheck,
     read_committed: bool,
@@ -94,7 +94,7 @@ async fn list(
     let mut asked = Vec::new();
     for topic in &topics {
         for (partition, is_repeated) in topic.partitions.iter().zip(repeats.by_ref()) {
-            let question = Question {
+            let question = OffsetQuery {
                 timestamp: partition.timestamp,
                 epoch: EpochCheck(LeaderEpoch(if context.version >= 4 { partition.current_leader_epoch } else { -1 })),
                 read_committed,
@@ -154,7 +154,7 @@ fn find_repeats(topics: &[ListOffsetsTopic]) -> Vec<bool> {
     repeats
 }
 
-async fn find(core: Core, group: GroupId, question: Question) -> Result<Found, ErrorCode> {
+async fn find(core: Core, group: GroupId, question: OffsetQuery) -> Result<Found, ErrorCode> {
     if question.is_repeated {
         return Err(ErrorCode::InvalidRequest);
     }

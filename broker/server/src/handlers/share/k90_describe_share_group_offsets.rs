@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_cluster::question::share::Kept;
+use thalweg_cluster::requests::share::Kept;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_share_group_offsets_request::{

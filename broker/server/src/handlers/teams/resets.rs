@@ -14,7 +14,7 @@ use crate::handlers::audited::running_reset_entries;
 use crate::refused::Refused;
 use crate::request::{Context, View};
 
-/// The reset goes to its coordinator in one question.
+/// The reset goes to its coordinator in one request.
 const PARTITIONS_MAX: usize = 10_000;
 
 /// By topic and partition.

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_cluster::question::usage::{Activity, UsageQuestion, Writers};
+use thalweg_cluster::requests::usage::{Activity, UsageQuery, Writers};
 use thalweg_messages::usage::{
     Account, DAY_MS, TOPICS_PER_REQUEST_MAX, TopicAccount, Total, UnusedTopic, UsageReply, UsageRequest, Volume,
 };
@@ -25,13 +25,12 @@ pub(crate) async fn answer(context: &Context, request: UsageRequest) -> Result<U
     match request {
         UsageRequest::Accounts { topics } => accounts(context, topics).await,
         UsageRequest::Totals { since_ms, until_ms } => {
-            let answers = accounting::ask_all(&context.core, &UsageQuestion::Totals { since_ms, until_ms }).await;
+            let answers = accounting::ask_all(&context.core, &UsageQuery::Totals { since_ms, until_ms }).await;
             Ok(context.apart(move |view| totals(view, answers)).await)
         }
         UsageRequest::Unused { for_ms } => {
             let idle_before_ms = context.core.wall_clock().0.saturating_sub(for_ms);
-            let answers =
-                accounting::ask_all(&context.core, &UsageQuestion::Activity { since_ms: idle_before_ms }).await;
+            let answers = accounting::ask_all(&context.core, &UsageQuery::Activity { since_ms: idle_before_ms }).await;
             Ok(context.apart(move |view| unused(view, &answers, idle_before_ms)).await)
         }
     }
@@ -45,8 +44,8 @@ async fn accounts(context: &Context, names: Vec<String>) -> Result<UsageReply, R
 
     let mut answers = Answers::default();
     let since_ms = context.core.wall_clock().0 - DAY_MS;
-    for question in context.compute(names.len(), move |view| questions(view, &names, since_ms)).await {
-        let more = accounting::ask_all(&context.core, &question).await;
+    for query in context.compute(names.len(), move |view| queries(view, &names, since_ms)).await {
+        let more = accounting::ask_all(&context.core, &query).await;
         answers.of_nodes.extend(more.of_nodes);
         answers.silent_nodes.extend(more.silent_nodes);
     }
@@ -54,7 +53,7 @@ async fn accounts(context: &Context, names: Vec<String>) -> Result<UsageReply, R
 }
 
 /// Unknown and hidden topics have no accounts.
-fn questions(view: &View, names: &[String], since_ms: i64) -> Vec<UsageQuestion> {
+fn queries(view: &View, names: &[String], since_ms: i64) -> Vec<UsageQuery> {
     let mut open = BTreeSet::new();
     let mut only_own = BTreeSet::new();
     for topic in names.iter().filter_map(|name| view.image.topic(name)) {
@@ -67,9 +66,7 @@ fn questions(view: &View, names: &[String], since_ms: i64) -> Vec<UsageQuestion>
 
     let parts = [(open, None), (only_own, Some(view.principal.name.clone()))];
     let parts = parts.into_iter().filter(|(topics, _)| !topics.is_empty());
-    parts
-        .map(|(topics, user)| UsageQuestion::Accounts { topics: topics.into_iter().collect(), user, since_ms })
-        .collect()
+    parts.map(|(topics, user)| UsageQuery::Accounts { topics: topics.into_iter().collect(), user, since_ms }).collect()
 }
 
 fn sum_accounts(view: &View, answers: Answers) -> UsageReply {

@@ -8,7 +8,7 @@
 //! - v2 carries the transaction version; with V2, a marker has a higher epoch than the records (KIP-1228)
 
 use indexmap::IndexMap;
-use thalweg_cluster::question::transactions::TxnMarker;
+use thalweg_cluster::requests::transactions::TxnMarker;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -26,7 +26,7 @@ use crate::request::Context;
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
 #[derive(Clone, Copy)]
-struct Question {
+struct MarkerWrite {
     marker: TxnMarker,
     transaction_version: i8,
 }
@@ -47,10 +47,10 @@ pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) ->
     responding.await
 }
 
-fn list_partitions(request: &WriteTxnMarkersRequest) -> Vec<Asked<Question>> {
+fn list_partitions(request: &WriteTxnMarkersRequest) -> Vec<Asked<MarkerWrite>> {
     let mut asked = Vec::new();
     for marker in &request.markers {
-        let question = Question {
+        let question = MarkerWrite {
             marker: TxnMarker {
                 producer_id: marker.producer_id.0,
                 producer_epoch: marker.producer_epoch,
@@ -89,7 +89,7 @@ fn check(context: &Context) -> Result<(), ErrorCode> {
     context.check_cluster(Operation::ClusterAction)
 }
 
-async fn write(core: Core, group: GroupId, asked: Question) -> Result<(), ErrorCode> {
+async fn write(core: Core, group: GroupId, asked: MarkerWrite) -> Result<(), ErrorCode> {
     core.end_transaction(group, asked.marker, asked.transaction_version).await
 }
 

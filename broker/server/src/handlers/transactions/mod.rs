@@ -17,7 +17,7 @@ pub(crate) mod k65_describe_transactions;
 pub(crate) mod k66_list_transactions;
 pub mod verification;
 
-use thalweg_cluster::question::transactions::Vouching;
+use thalweg_cluster::requests::transactions::Vouching;
 use thalweg_coordinator::transaction::{Producer, STATE_TOPIC, TransactionVersion};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;

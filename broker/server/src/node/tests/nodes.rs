@@ -1,7 +1,7 @@
 //! Liveness, admission of peers, and requests.
 
 use bytes::Bytes;
-use thalweg_cluster::peer::questions::{self, ask_core};
+use thalweg_cluster::peer::pending::{self, ask_core};
 use thalweg_cluster::peer::{AskError, RequestEnvelope, ResponseEnvelope};
 
 use super::*;
@@ -13,11 +13,11 @@ fn hello() -> RequestEnvelope {
 }
 
 fn ask(from: &TestNode, to: NodeId) -> Result<ResponseEnvelope, AskError> {
-    from.on(0, move |core| async move { questions::ask(&core, to, hello(), TIME_MAX).await })
+    from.on(0, move |core| async move { pending::ask(&core, to, hello(), TIME_MAX).await })
 }
 
 fn ask_address(from: &TestNode, address: String) -> Result<ResponseEnvelope, AskError> {
-    from.on(0, move |core| async move { questions::ask_address(&core, address, hello(), TIME_MAX).await })
+    from.on(0, move |core| async move { pending::ask_address(&core, address, hello(), TIME_MAX).await })
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! A ledger's answers to questions.
+//! A ledger's answers to queries.
 
 use std::collections::BTreeMap;
 
-use thalweg_cluster::question::usage::{Activity, NodeUsage, UsageQuestion, Writers};
+use thalweg_cluster::requests::usage::{Activity, NodeUsage, UsageQuery, Writers};
 use thalweg_messages::usage::{Account, DAY_MS, Total, Volume};
 use uuid::Uuid;
 
@@ -12,17 +12,17 @@ use super::{Gap, Ledger};
 const ANSWERED_ACCOUNTS_MAX: usize = 5_000;
 
 impl Ledger {
-    pub(in crate::usage) fn answer(&self, question: &UsageQuestion) -> NodeUsage {
-        match question {
-            UsageQuestion::Accounts { topics, user, since_ms } => self.accounts(topics, user.as_deref(), *since_ms),
-            UsageQuestion::Totals { since_ms, until_ms } => self.totals(*since_ms, *until_ms),
-            UsageQuestion::Activity { since_ms } => NodeUsage {
+    pub(in crate::usage) fn answer(&self, query: &UsageQuery) -> NodeUsage {
+        match query {
+            UsageQuery::Accounts { topics, user, since_ms } => self.accounts(topics, user.as_deref(), *since_ms),
+            UsageQuery::Totals { since_ms, until_ms } => self.totals(*since_ms, *until_ms),
+            UsageQuery::Activity { since_ms } => NodeUsage {
                 activity: self.activity(),
                 last_loss_ms: self.last_loss_ms,
                 gaps: self.crashes_after(*since_ms),
                 ..NodeUsage::default()
             },
-            UsageQuestion::Writers => NodeUsage { writers: self.writers(), ..NodeUsage::default() },
+            UsageQuery::Writers => NodeUsage { writers: self.writers(), ..NodeUsage::default() },
         }
     }
 

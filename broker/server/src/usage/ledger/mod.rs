@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use thalweg_cluster::question::usage::{Activity, Writers};
+use thalweg_cluster::requests::usage::{Activity, Writers};
 use thalweg_messages::space::Space;
 use thalweg_messages::usage::{Account, DAY_MS, Volume};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Topic};

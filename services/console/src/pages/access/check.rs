@@ -13,7 +13,7 @@ use crate::problem::{Problem, Result};
 use crate::ui::{Cell, Field, Html, Notice, Table, Tone, format, query_form};
 use crate::visit::{On, Visit};
 
-struct Question {
+struct AccessQuery {
     principal: Principal,
     address: IpAddr,
     operation: Operation,
@@ -55,7 +55,7 @@ fn principal_of(visit: &Visit, user: &str) -> Principal {
     }
 }
 
-impl Question {
+impl AccessQuery {
     fn of(visit: &Visit, user: &str) -> Result<Self> {
         let (operation, resource) = rules::access(&visit.query)?;
         let kind = ResourceType::ALL.into_iter().find(|kind| *kind as i8 == resource.kind as i8);
@@ -102,7 +102,7 @@ impl Question {
 }
 
 async fn answer(visit: &Visit, user: &str) -> Result<Html> {
-    let (question, config) = (Question::of(visit, user)?, visit.console.broker.host().config());
+    let (question, config) = (AccessQuery::of(visit, user)?, visit.console.broker.host().config());
     let (Some(authorizer), Some(existing)) = (&config.authorizer, rules::existing(visit).await?) else {
         return Ok(rules::without_authorizer().html());
     };

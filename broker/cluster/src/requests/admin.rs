@@ -1,4 +1,4 @@
-//! The admin API's JSON. Questions carry its messages too, and each crate that calls `serde_json` for them compiles
+//! The admin API's JSON. Requests carry its messages too, and each crate that calls `serde_json` for them compiles
 //! its own copy of their 300 kB of code.
 
 use thalweg_messages::admin::{AdminReply, AdminRequest};

@@ -23,17 +23,17 @@ use thalweg_replica::replication::slow_drives::DriveReport;
 
 use crate::generations::Subject;
 use crate::identity::ClusterIdentity;
-use crate::question::lag::{Backlog, Position};
-use crate::question::load::{NodeLoad, Space};
-use crate::question::members::{Hello, Joining, Placing};
-use crate::question::metadata::{Excess, MetadataHere, QuorumState, Settling};
-use crate::question::share::{ShareQuestion, ShareReply};
-use crate::question::transactions::{Marking, Vouching};
-use crate::question::usage::{NodeUsage, Stored, UsageQuestion};
+use crate::requests::lag::{Backlog, Position};
+use crate::requests::load::{NodeLoad, Space};
+use crate::requests::members::{Hello, Joining, Placing};
+use crate::requests::metadata::{Excess, MetadataHere, QuorumState, Settling};
+use crate::requests::share::{ShareQuery, ShareReply};
+use crate::requests::transactions::{Marking, Vouching};
+use crate::requests::usage::{NodeUsage, Stored, UsageQuery};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Question {
+pub enum PeerRequest {
     /// Get the node's identity and cluster.
     Hello,
     /// Add the sender to the controller's group.
@@ -53,7 +53,7 @@ pub enum Question {
     },
     /// Get the highest offsets that consumers may commit in partitions that the receiver leads. Requires cluster level 7.
     CommitLimits(Vec<DoubtfulCommit>),
-    Share(ShareQuestion),
+    Share(ShareQuery),
     /// Set a group's offsets and fence its members. Sent to its coordinator, with the version of the sender's image.
     /// Requires cluster level 7.
     ResetGroup {
@@ -95,14 +95,14 @@ pub enum Question {
     /// Get the id of the first key in the node's `thalweg.secrets.key.file`.
     SecretsKey,
     /// Get the node's accounts. Requires cluster level 7.
-    Usage(UsageQuestion),
+    Usage(UsageQuery),
     /// Measure the partitions that the receiver leads, for each of these prefixes of topics. Requires cluster level 7.
     Stored(Vec<String>),
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Reply {
+pub enum PeerResponse {
     Hello(Hello),
     Joined(ClusterIdentity),
     /// The outcomes, and the image version that includes them all.
@@ -165,7 +165,7 @@ pub struct Election {
     pub to: i32,
 }
 
-impl Question {
+impl PeerRequest {
     pub fn subject(&self) -> Subject {
         match self {
             Self::Hello

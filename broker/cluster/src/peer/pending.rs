@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use thalweg_model::CoreId;
-use thalweg_model::limits::{PEER_ANSWER_MAX_BYTES, PEER_QUESTIONS_MAX};
+use thalweg_model::limits::{PEER_ANSWER_MAX_BYTES, PEER_REQUESTS_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_raft::MessageLimits;
 use thalweg_raft_types::GroupId;
@@ -47,15 +47,15 @@ pub enum AskError {
 
 /// A lane's pending requests.
 #[derive(Default)]
-pub(super) struct Questions {
+pub(super) struct PendingRequests {
     waiting: RefCell<HashMap<u64, oneshot::Sender<Bytes>>>,
     next: Cell<u64>,
 }
 
-impl Questions {
+impl PendingRequests {
     fn expect(&self) -> Option<(u64, oneshot::Receiver<Bytes>)> {
         let mut waiting = self.waiting.borrow_mut();
-        if waiting.len() >= PEER_QUESTIONS_MAX {
+        if waiting.len() >= PEER_REQUESTS_MAX {
             return None;
         }
         let id = self.next.get();
@@ -114,13 +114,13 @@ pub async fn ask_core(
     }
 
     let lane = host.peers().lane(to, target.0).ok_or(AskError::Busy)?;
-    let (id, answer) = lane.questions.expect().ok_or(AskError::Busy)?;
+    let (id, answer) = lane.pending.expect().ok_or(AskError::Busy)?;
     if lane.post(frame::plain(Kind::Request, id, body)).is_err() {
-        lane.questions.forget(id);
+        lane.pending.forget(id);
         return Err(AskError::Unreached(lane.complaint()));
     }
     let answer = within(time_max, answer).await;
-    lane.questions.forget(id);
+    lane.pending.forget(id);
     let body = answer.ok_or(AskError::TimedOut(time_max))?.map_err(|_| AskError::Broken)?;
     understood(body)
 }

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum UsageQuestion {
+pub enum UsageQuery {
     /// With `user`, only that user's accounts. The answer names the gaps after `since_ms`.
     Accounts {
         topics: Vec<Uuid>,

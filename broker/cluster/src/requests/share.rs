@@ -21,7 +21,7 @@ pub type Kept = (ShareName, KeptState, i32);
 /// A share group request to a peer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ShareQuestion {
+pub enum ShareQuery {
     /// Sent to the leader of the `__share_group_state` partition.
     State(ShareName, Ask),
     /// Get a group's stored state from the partitions that the receiver leads.
