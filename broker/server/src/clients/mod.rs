@@ -1,9 +1,9 @@
 //! The state of a core's client connections.
 
 pub mod fetch;
-mod grant;
 mod origin;
 pub(crate) mod placement;
+mod response_limit;
 pub mod share_sessions;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -23,8 +23,8 @@ use thalweg_model::security::Principal;
 use thalweg_protocol::StrBytes;
 use thalweg_reactor::Signal;
 
-use self::grant::Grant;
 use self::placement::Placement;
+use self::response_limit::ResponseLimit;
 use crate::clients::share_sessions::Member;
 use crate::metrics::{ClientName, ClientUsage};
 use crate::quota::{Pause, Quotas};
@@ -82,7 +82,7 @@ pub struct Client {
     /// When the latest chunk of an unfinished response was passed to the socket.
     pub(crate) sending: Cell<Option<Instant>>,
     /// The limit on the records of the next fetch.
-    pub(crate) grant: Grant,
+    pub(crate) response_limit: ResponseLimit,
     pub(crate) requests_in_flight: Cell<usize>,
     /// Raised periodically while a request waits, so that the reader checks for a disconnect.
     pub(crate) looks: Signal,
@@ -151,7 +151,7 @@ impl Connections {
             java_host: OnceCell::new(),
             frame_began: Cell::new(None),
             sending: Cell::new(None),
-            grant: Grant::default(),
+            response_limit: ResponseLimit::default(),
             requests_in_flight: Cell::new(0),
             looks: Signal::default(),
             pause: Cell::default(),

@@ -7,8 +7,8 @@ use thalweg_protocol::Few;
 use thalweg_reactor::Outgoing;
 
 use super::run::Run;
-use crate::clients::fetch::memory::Held;
-use crate::request::{LargeShares, Loan, PartitionShare, ResponseMemory};
+use crate::clients::fetch::memory::FetchReservation;
+use crate::request::{LargeShares, PartitionShare, ResponseMemory, ResponseRecords};
 
 enum Part {
     Kept(Bytes),
@@ -28,7 +28,7 @@ pub(super) struct Response {
     /// The pieces that go to the socket next.
     pub(super) outgoing: Outgoing,
     /// Covers the records in `outgoing`.
-    loan: Option<Loan>,
+    reserved: Option<ResponseRecords>,
     /// The parts after `outgoing`.
     later: VecDeque<Part>,
     /// The bytes of the first of `later` that were sent before it was given back.
@@ -41,20 +41,20 @@ pub(super) struct Response {
 }
 
 impl Response {
-    pub(super) fn new(pieces: Few<Bytes>, ResponseMemory { loan, mut large }: ResponseMemory) -> Self {
+    pub(super) fn new(pieces: Few<Bytes>, ResponseMemory { reserved, mut large }: ResponseMemory) -> Self {
         let size_bytes = size_of_all(&pieces);
-        let records_bytes = loan.iter().flat_map(|loan| &loan.shares).map(|share| share.size_bytes).sum();
+        let records_bytes = reserved.iter().flat_map(|reserved| &reserved.shares).map(|share| share.size_bytes).sum();
         let kept_bytes = size_bytes.saturating_sub(records_bytes);
         if let Some(large) = &mut large {
             large.shrink_to(kept_bytes);
         }
 
         let outgoing = Outgoing::new(pieces);
-        Self { outgoing, loan, later: VecDeque::new(), skip_bytes: 0, size_bytes, kept_bytes, large }
+        Self { outgoing, reserved, later: VecDeque::new(), skip_bytes: 0, size_bytes, kept_bytes, large }
     }
 
-    pub(super) const fn has_loan(&self) -> bool {
-        self.loan.is_some()
+    pub(super) const fn has_reservation(&self) -> bool {
+        self.reserved.is_some()
     }
 
     pub(super) fn has_later_parts(&self) -> bool {
@@ -63,7 +63,7 @@ impl Response {
 
     /// Frees the records and their reservation.
     pub(super) fn give_back(&mut self) {
-        let Some(loan) = self.loan.take() else { return };
+        let Some(reserved) = self.reserved.take() else { return };
         let outgoing = std::mem::take(&mut self.outgoing);
         if outgoing.is_sent() {
             return;
@@ -71,7 +71,7 @@ impl Response {
 
         assert_eq!(self.skip_bytes, 0, "a later part was begun before an earlier one");
         self.skip_bytes = outgoing.sent_bytes();
-        for part in into_parts(outgoing.into_pieces(), &loan).into_iter().rev() {
+        for part in into_parts(outgoing.into_pieces(), &reserved).into_iter().rev() {
             self.later.push_front(part);
         }
 
@@ -97,22 +97,22 @@ impl Response {
         }
     }
 
-    pub(super) fn refill(&mut self, run: &Run, records: Bytes, held: Held) {
+    pub(super) fn refill(&mut self, run: &Run, records: Bytes, reservation: FetchReservation) {
         assert_eq!(records.len(), run.size_bytes, "the response's length is already sent");
-        let mut loan = Loan::new(held);
-        loan.cover(run.group, std::slice::from_ref(&records));
-        self.continue_with(records, Some(loan));
+        let mut reserved = ResponseRecords::new(reservation);
+        reserved.cover(run.group, std::slice::from_ref(&records));
+        self.continue_with(records, Some(reserved));
     }
 
-    fn continue_with(&mut self, bytes: Bytes, loan: Option<Loan>) {
+    fn continue_with(&mut self, bytes: Bytes, reserved: Option<ResponseRecords>) {
         self.outgoing = Outgoing::new(vec![bytes]);
         self.outgoing.advance(std::mem::take(&mut self.skip_bytes));
-        self.loan = loan;
+        self.reserved = reserved;
     }
 }
 
-fn into_parts(pieces: Vec<Bytes>, loan: &Loan) -> Vec<Part> {
-    let shares: HashMap<usize, &PartitionShare> = loan.shares.iter().map(|share| (share.address, share)).collect();
+fn into_parts(pieces: Vec<Bytes>, reserved: &ResponseRecords) -> Vec<Part> {
+    let shares: HashMap<usize, &PartitionShare> = reserved.shares.iter().map(|share| (share.address, share)).collect();
     let mut pieces = pieces.into_iter().filter(|piece| !piece.is_empty());
     let mut parts = Vec::new();
     while let Some(piece) = pieces.next() {

@@ -14,7 +14,7 @@ use thalweg_storage::StorageError;
 use thalweg_storage::io::BLOCK_SIZE_BYTES;
 use thalweg_storage::log::{LogRef, ReadResult, RemoteError, read_within};
 
-use crate::clients::fetch::memory::Held;
+use crate::clients::fetch::memory::FetchReservation;
 use crate::cores::Core;
 use crate::reads::remote::awaits_store;
 
@@ -53,7 +53,7 @@ pub(super) enum Unreadable {
 /// A run in memory.
 pub(super) struct Reread {
     pub(super) records: Bytes,
-    pub(super) held: Held,
+    pub(super) reservation: FetchReservation,
     /// A share of the budget `rereads`.
     pub(super) turn: thalweg_reactor::Permit,
 }
@@ -95,16 +95,16 @@ impl Run {
         let memory_bytes = self.read_bytes() + if self.is_copied() { self.size_bytes } else { 0 };
         for _ in 0..ATTEMPTS_MAX {
             let turn = core.budgets.rereads.take(memory_bytes).await;
-            let mut held = core.budgets.fetches.take(memory_bytes, memory_bytes).await;
+            let mut reservation = core.budgets.fetches.take(memory_bytes, memory_bytes).await;
 
             let run = self.clone();
             let read = core.on(core.owner(self.group), move |owner| run.read_on_owner(owner));
             match read.await.map_err(|_| Unreadable::Unavailable)? {
                 Ok((records, held_bytes)) => {
-                    held.set(held_bytes);
-                    return Ok(Reread { records, held, turn });
+                    reservation.set(held_bytes);
+                    return Ok(Reread { records, reservation, turn });
                 }
-                Err(Unreadable::Unavailable) => drop((held, turn)),
+                Err(Unreadable::Unavailable) => drop((reservation, turn)),
                 Err(error) => return Err(error),
             }
             sleep(ATTEMPT_PAUSE).await;

@@ -96,7 +96,7 @@ impl<'a> SlowReader<'a> {
                 self.client.sending.set(None);
                 return Ok(());
             }
-            self.review_loan();
+            self.review_reservation();
             self.charge_kept_bytes(waited)?;
         }
     }
@@ -104,9 +104,9 @@ impl<'a> SlowReader<'a> {
     /// Returns whether the response is complete.
     async fn send_more(&mut self, transport: &Transport) -> Result<bool, Unsent> {
         if let Some(run) = self.response.advance() {
-            let Reread { records, held, turn } = run.read_again(self.core).await?;
+            let Reread { records, reservation, turn } = run.read_again(self.core).await?;
             self.core.shared.metrics.reread_bytes.add(records.len() as u64);
-            self.response.refill(&run, records, held);
+            self.response.refill(&run, records, reservation);
             self.lease = Lease { is_first: false, waited: Duration::ZERO, turn: Some(turn) };
         }
 
@@ -121,16 +121,16 @@ impl<'a> SlowReader<'a> {
         Ok(is_taken && !self.response.has_later_parts())
     }
 
-    fn review_loan(&mut self) {
+    fn review_reservation(&mut self) {
         let is_sent = self.response.outgoing.is_sent();
         if !is_sent && !self.lease.is_over() {
             return;
         }
         self.lease.turn = None;
 
-        let is_recalled = !is_sent && self.response.has_loan() && self.core.budgets.fetches.is_short();
+        let is_recalled = !is_sent && self.response.has_reservation() && self.core.budgets.fetches.is_short();
         if is_recalled && self.lease.is_first {
-            self.client.grant.shrink(self.timely_bytes);
+            self.client.response_limit.shrink(self.timely_bytes);
             self.core.shared.metrics.responses_recalled.add(1);
         }
         if is_sent || is_recalled {

@@ -109,8 +109,8 @@ pub(super) async fn write_answers(
             return Ok(());
         }
 
-        if response.has_loan() {
-            client.grant.grow();
+        if response.has_reservation() {
+            client.response_limit.grow();
         }
         if !transport.offer(&mut response.outgoing).await? || response.has_later_parts() {
             // Boxed, so that only slow connections have memory for this future.

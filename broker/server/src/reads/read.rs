@@ -1,4 +1,4 @@
-//! The owner's part of a fetch: looks at partitions, leaves a watch on each, and reads those that have an allotment.
+//! The owner's part of a fetch: looks at partitions, leaves a watch on each, and reads those that have read limits.
 //! It never waits for records or for memory.
 
 use std::collections::HashSet;
@@ -23,9 +23,9 @@ use thalweg_storage::log::{
 
 use super::closest::closer_replica;
 use super::remote::awaits_store;
-use crate::clients::fetch::look::{Look, Offsets, Outcome, Records};
 use crate::clients::fetch::partition_set::Wanted;
-use crate::clients::fetch::room::{Allotment, Room};
+use crate::clients::fetch::response_budget::{ReadLimits, ResponseBudget};
+use crate::clients::fetch::result::{Offsets, Outcome, PartitionRead, Records};
 use crate::clients::fetch::session::Reader;
 use crate::cores::Core;
 use crate::metrics::Spent;
@@ -42,7 +42,7 @@ pub struct Item {
     pub slot: usize,
     pub group: GroupId,
     pub wanted: Wanted,
-    pub allotment: Option<Allotment>,
+    pub read_limits: Option<ReadLimits>,
 }
 
 /// One owner's part of a round.
@@ -52,12 +52,12 @@ pub struct Order {
     pub read_committed: bool,
     pub reader: Reader,
     pub changes: Arc<Changes>,
-    /// Reserved in advance. If all records are in tails and fit here, the owner reads them without allotments.
-    pub spare: Option<Room>,
+    /// Reserved in advance. If all records are in tails and fit here, the owner reads them without a second round.
+    pub spare: Option<ResponseBudget>,
 }
 
 /// A partition with records for the client.
-struct Source {
+struct ReadablePartition {
     item: Item,
     offsets: Offsets,
     log: LogRef,
@@ -66,45 +66,45 @@ struct Source {
     extent: Extent,
 }
 
-impl Source {
+impl ReadablePartition {
     fn from(&self) -> KafkaOffset {
         KafkaOffset(self.item.wanted.fetch_offset)
     }
 
-    fn look(&self, outcome: Outcome) -> Look {
-        Look { slot: self.item.slot, offsets: self.offsets, outcome }
+    fn result_with(&self, outcome: Outcome) -> PartitionRead {
+        PartitionRead { slot: self.item.slot, offsets: self.offsets, outcome }
     }
 }
 
-pub(crate) async fn execute(core: Core, order: Order) -> (Few<Look>, Spent) {
-    let mut looks = Few::with_capacity(order.items.len());
-    let mut sources = Few::new();
+pub(crate) async fn execute(core: Core, order: Order) -> (Few<PartitionRead>, Spent) {
+    let mut results = Few::with_capacity(order.items.len());
+    let mut readables = Few::new();
     let mut unproven = Vec::new();
     for item in &order.items {
-        let look = match look_at(&core, item, &order) {
-            Ok(Found::Records(source)) => {
-                sources.push(source);
+        let result = match look_at(&core, item, &order) {
+            Ok(Found::Records(readable)) => {
+                readables.push(readable);
                 continue;
             }
-            Ok(Found::None(offsets, outcome)) => Look { slot: item.slot, offsets, outcome },
-            Err(code) => Look::failed(item.slot, code),
+            Ok(Found::None(offsets, outcome)) => PartitionRead { slot: item.slot, offsets, outcome },
+            Err(code) => PartitionRead::failed(item.slot, code),
         };
-        if moves_consumer(&look) && core.replicas.serves(item.group) {
-            unproven.push((look, core.replicas.prove_leadership(item.group)));
+        if moves_consumer(&result) && core.replicas.serves(item.group) {
+            unproven.push((result, core.replicas.prove_leadership(item.group)));
         } else {
-            looks.push(look);
+            results.push(result);
         }
     }
-    if let Some(room) = order.spare {
-        allot_spare(&mut sources, room);
+    if let Some(budget) = order.spare {
+        allot_spare(&mut readables, budget);
     }
     let mut slow = Vec::new();
-    for source in sources {
-        match source.item.allotment {
-            None => looks.push(source.look(Outcome::Available(source.extent))),
-            Some(allotment) => match read_tail(&source, allotment).filter(|_| !order.read_committed) {
-                Some(result) => looks.push(source.look(deliver(&core, &source, allotment, result))),
-                None => slow.push((source, allotment)),
+    for readable in readables {
+        match readable.item.read_limits {
+            None => results.push(readable.result_with(Outcome::Available(readable.extent))),
+            Some(read_limits) => match read_tail(&readable, read_limits).filter(|_| !order.read_committed) {
+                Some(result) => results.push(readable.result_with(deliver(&core, &readable, read_limits, result))),
+                None => slow.push((readable, read_limits)),
             },
         }
     }
@@ -112,39 +112,39 @@ pub(crate) async fn execute(core: Core, order: Order) -> (Few<Look>, Spent) {
     // Both are boxed, because the usual fetch would copy their futures' bytes several times.
     let mut spent = Spent::default();
     if !slow.is_empty() {
-        spent = Box::pin(read_concurrently(&core, slow, order.read_committed, &mut looks)).await;
+        spent = Box::pin(read_concurrently(&core, slow, order.read_committed, &mut results)).await;
     }
     if !unproven.is_empty() {
-        Box::pin(await_proofs(unproven, &mut looks)).await;
+        Box::pin(await_proofs(unproven, &mut results)).await;
     }
-    (looks, spent)
+    (results, spent)
 }
 
 /// Whether the consumer gives up its position. A deposed leader would cause that for records of its successor.
-fn moves_consumer(look: &Look) -> bool {
-    matches!(look.outcome, Outcome::Failed(ErrorCode::OffsetOutOfRange) | Outcome::Diverged(..))
+fn moves_consumer(result: &PartitionRead) -> bool {
+    matches!(result.outcome, Outcome::Failed(ErrorCode::OffsetOutOfRange) | Outcome::Diverged(..))
 }
 
-async fn await_proofs(unproven: Vec<(Look, Proof)>, looks: &mut Few<Look>) {
-    for (look, proof) in unproven {
+async fn await_proofs(unproven: Vec<(PartitionRead, Proof)>, results: &mut Few<PartitionRead>) {
+    for (result, proof) in unproven {
         match proof.await {
-            Ok(()) => looks.push(look),
-            Err(code) => looks.push(Look::failed(look.slot, code)),
+            Ok(()) => results.push(result),
+            Err(code) => results.push(PartitionRead::failed(result.slot, code)),
         }
     }
 }
 
-fn allot_spare(sources: &mut [Source], mut room: Room) {
-    let needed_bytes: usize = sources.iter().map(|source| source.extent.memory_bytes()).sum();
-    if needed_bytes <= room.memory_bytes() && sources.iter().all(|source| source.extent.window_bytes == 0) {
-        for Source { item, extent, .. } in sources {
-            item.allotment = room.allot(extent, item.wanted.size_max_bytes()).ok();
+fn allot_spare(readables: &mut [ReadablePartition], mut budget: ResponseBudget) {
+    let needed_bytes: usize = readables.iter().map(|readable| readable.extent.memory_bytes()).sum();
+    if needed_bytes <= budget.memory_bytes() && readables.iter().all(|readable| readable.extent.window_bytes == 0) {
+        for ReadablePartition { item, extent, .. } in readables {
+            item.read_limits = budget.allot(extent, item.wanted.size_max_bytes()).ok();
         }
     }
 }
 
-fn read_tail(source: &Source, allotment: Allotment) -> Option<ReadResult> {
-    match source.log.borrow().read_from_memory(source.from(), source.end, allotment.size_max_bytes) {
+fn read_tail(readable: &ReadablePartition, read_limits: ReadLimits) -> Option<ReadResult> {
+    match readable.log.borrow().read_from_memory(readable.from(), readable.end, read_limits.size_max_bytes) {
         MemoryRead::Hit(batches) => Some(ReadResult::of_tail(batches)),
         MemoryRead::Miss | MemoryRead::OutOfRange => None,
     }
@@ -153,26 +153,26 @@ fn read_tail(source: &Source, allotment: Allotment) -> Option<ReadResult> {
 /// Returns the time spent waiting for the drive. Reads from memory cost no look at the clock.
 async fn read_concurrently(
     core: &Core,
-    sources: Vec<(Source, Allotment)>,
+    readables: Vec<(ReadablePartition, ReadLimits)>,
     read_committed: bool,
-    looks: &mut Few<Look>,
+    results: &mut Few<PartitionRead>,
 ) -> Spent {
-    let reads = sources.into_iter().map(async |(source, allotment)| {
-        let reading = read(core, &source, allotment, read_committed);
-        let is_remote = source.log.borrow().remote_segment_for(source.from()).is_some();
+    let reads = readables.into_iter().map(async |(readable, read_limits)| {
+        let reading = read(core, &readable, read_limits, read_committed);
+        let is_remote = readable.log.borrow().remote_segment_for(readable.from()).is_some();
         let outcome =
             if is_remote { within(core.config().remote.fetch_wait, reading).await } else { Some(reading.await) };
         match outcome.unwrap_or_else(|| Err(RemoteError::Unavailable(String::new()).into())) {
-            Ok(outcome) => source.look(outcome),
+            Ok(outcome) => readable.result_with(outcome),
             Err(StorageError::Remote(RemoteError::Unavailable(_))) => {
-                look_again_later(core, source.item.group);
-                source.look(Outcome::AtEnd)
+                look_again_later(core, readable.item.group);
+                readable.result_with(Outcome::AtEnd)
             }
-            Err(error) => Look::failed(source.item.slot, error_code(core, source.item.group, &error)),
+            Err(error) => PartitionRead::failed(readable.item.slot, error_code(core, readable.item.group, &error)),
         }
     });
     let all = futures::stream::iter(reads).buffer_unordered(READS_AT_ONCE_MAX);
-    let mut all = pin!(all.map(|look| looks.push(look)).count());
+    let mut all = pin!(all.map(|result| results.push(result)).count());
     if futures::poll!(&mut all).is_ready() {
         return Spent::default();
     }
@@ -183,19 +183,21 @@ async fn read_concurrently(
 
 async fn read(
     core: &Core,
-    source: &Source,
-    allotment: Allotment,
+    readable: &ReadablePartition,
+    read_limits: ReadLimits,
     read_committed: bool,
 ) -> Result<Outcome, StorageError> {
-    let (log, from) = (&source.log, source.from());
-    let result = read_long(log, from, source.end, allotment.size_max_bytes, allotment.memory_bytes).await?;
+    let (log, from) = (&readable.log, readable.from());
+    let result = read_long(log, from, readable.end, read_limits.size_max_bytes, read_limits.memory_bytes).await?;
     begin_read_ahead(core, log, &result);
-    let mut outcome = deliver(core, source, allotment, result);
+    let mut outcome = deliver(core, readable, read_limits, result);
     if let Outcome::Records(records) = &mut outcome
         && let Some(after) = read_committed.then(|| end_of(&records.chunks)).flatten()
     {
         // The change that has removed the records also fires the watch.
-        let Some(aborted) = source.start.aborted(log, after.min(source.end)).await? else { return Ok(Outcome::AtEnd) };
+        let Some(aborted) = readable.start.aborted(log, after.min(readable.end)).await? else {
+            return Ok(Outcome::AtEnd);
+        };
         records.aborted = concerning(&records.chunks, aborted);
     }
     Ok(outcome)
@@ -231,27 +233,27 @@ pub(crate) fn begin_read_ahead(core: &Core, log: &LogRef, result: &ReadResult) {
     }
 }
 
-fn deliver(core: &Core, source: &Source, allotment: Allotment, result: ReadResult) -> Outcome {
+fn deliver(core: &Core, readable: &ReadablePartition, read_limits: ReadLimits, result: ReadResult) -> Outcome {
     let size_bytes = result.size_bytes();
     // A read exceeds its limit only with a single batch.
-    let unfit_bytes = (size_bytes > allotment.size_max_bytes && !allotment.is_first).then_some(size_bytes);
+    let unfit_bytes = (size_bytes > read_limits.size_max_bytes && !read_limits.is_first).then_some(size_bytes);
     if let Some(first_batch_bytes) = result.oversized_bytes.or(unfit_bytes) {
-        return Outcome::Available(Extent { first_batch_bytes, is_cut: true, ..source.extent });
+        return Outcome::Available(Extent { first_batch_bytes, is_cut: true, ..readable.extent });
     }
     // Compaction has removed the rest, or the log start has moved. The latter also fires the watch.
     if size_bytes == 0 {
         return Outcome::AtEnd;
     }
-    let (group, held_bytes) = (source.item.group, result.held_bytes);
+    let (group, held_bytes) = (readable.item.group, result.held_bytes);
     core.with_partition(group, |partition| partition.note_traffic(size_bytes));
-    let (chunks, size_bytes) = if source.log.borrow().may_have_fillers() {
+    let (chunks, size_bytes) = if readable.log.borrow().may_have_fillers() {
         let chunks = without_fillers(result.batches);
         let size_bytes = chunks.iter().map(Bytes::len).sum();
         (chunks, size_bytes)
     } else {
         (result.batches, size_bytes)
     };
-    Outcome::Records(Records { group, chunks, size_bytes, held_bytes, end: source.end, aborted: Vec::new() })
+    Outcome::Records(Records { group, chunks, size_bytes, held_bytes, end: readable.end, aborted: Vec::new() })
 }
 
 fn error_code(core: &Core, group: GroupId, error: &StorageError) -> ErrorCode {
@@ -270,7 +272,7 @@ fn end_of(batches: &[Bytes]) -> Option<KafkaOffset> {
 }
 
 enum Found {
-    Records(Source),
+    Records(ReadablePartition),
     None(Offsets, Outcome),
 }
 
@@ -324,8 +326,9 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
     }
     let extent = partition.log.borrow().long_extent(from, end, wanted.size_max_bytes());
     let start = ReadStart::new(&partition.log.borrow(), from);
-    let source = |extent| Source { item: *item, offsets, log: Rc::clone(&partition.log), start, end, extent };
-    Ok(extent.map(source).map_or(Found::None(offsets, Outcome::AtEnd), Found::Records))
+    let readable =
+        |extent| ReadablePartition { item: *item, offsets, log: Rc::clone(&partition.log), start, end, extent };
+    Ok(extent.map(readable).map_or(Found::None(offsets, Outcome::AtEnd), Found::Records))
 }
 
 #[cfg(test)]

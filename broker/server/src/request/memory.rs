@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use thalweg_model::limits::ELEMENT_PRICE_BYTES;
 use thalweg_reactor::{Budget, Permit};
 
-use super::{Allowance, Loan};
+use super::{Allowance, ResponseRecords};
 use crate::cores::large_memory::Share;
 
 /// The tasks of a request without a connection, and the receive buffer that its frame keeps.
@@ -20,7 +20,7 @@ pub struct RequestMemory {
     /// Covers the state that the request keeps while it waits.
     waiting: Cell<Option<Permit>>,
     /// Covers the records of the response.
-    loan: Cell<Option<Loan>>,
+    reserved: Cell<Option<ResponseRecords>>,
     /// Present if the request or its response is large.
     large: RefCell<Option<Box<LargeShares>>>,
     /// Present after the handler has asked for it.
@@ -53,7 +53,7 @@ impl LargeShares {
 
 /// The memory that a response holds while it is sent.
 pub(crate) struct ResponseMemory {
-    pub(crate) loan: Option<Loan>,
+    pub(crate) reserved: Option<ResponseRecords>,
     pub(crate) large: Option<Box<LargeShares>>,
 }
 
@@ -63,7 +63,7 @@ impl RequestMemory {
             received: Cell::new(Some(received)),
             decoded: RefCell::new(None),
             waiting: Cell::new(None),
-            loan: Cell::new(None),
+            reserved: Cell::new(None),
             large: RefCell::new(None),
             allowance: RefCell::new(None),
             size: Cell::new(BodySize { elements: 0, bytes: 0 }),
@@ -140,8 +140,8 @@ impl RequestMemory {
     }
 
     /// Passes the reservation of the response's records to the connection.
-    pub(crate) fn lend(&self, loan: Option<Loan>) {
-        self.loan.set(loan);
+    pub(crate) fn attach_records(&self, reserved: Option<ResponseRecords>) {
+        self.reserved.set(reserved);
     }
 
     /// Releases all permits once the response is ready, and returns the response's own reservations.
@@ -149,6 +149,6 @@ impl RequestMemory {
         let large = self.large.take();
         self.let_go();
         self.waiting.take();
-        ResponseMemory { loan: self.loan.take(), large }
+        ResponseMemory { reserved: self.reserved.take(), large }
     }
 }

@@ -16,7 +16,7 @@ use std::task::{Poll, Waker};
 const RESPONSE_SHARE: usize = 4;
 /// The part that only small fetches use. A larger batch is admitted once this much is free, and overdraws the rest.
 const RESERVED_SHARE: usize = 8;
-/// The smallest cut of a large fetch. Without it, the grants would shrink to single batches under pressure.
+/// The smallest reservation of a large fetch. Without it, reservations shrink to single batches under pressure.
 const CUT_SHARE: usize = 32;
 /// The limit on a small fetch.
 const SMALL_SHARE: usize = 64;
@@ -45,7 +45,7 @@ impl State {
 
 /// The reservation of one response. Dropping it returns the bytes to the budget.
 #[derive(Debug)]
-pub struct Held {
+pub struct FetchReservation {
     state: Rc<RefCell<State>>,
     bytes: usize,
 }
@@ -97,22 +97,22 @@ impl FetchMemory {
     }
 
     /// Reserves the budget divided by `share`, for a fetch that does not know its size yet. Does not wait.
-    pub fn try_take_share(&self, share: usize) -> Option<Held> {
+    pub fn try_take_share(&self, share: usize) -> Option<FetchReservation> {
         self.try_take(self.total.get() / share, self.total.get() / share)
     }
 
     /// Reserves `most` bytes, or fewer down to `least` if memory is short. `least` is the need of the first batch.
-    pub async fn take(&self, least: usize, most: usize) -> Held {
+    pub async fn take(&self, least: usize, most: usize) -> FetchReservation {
         let most = most.max(least);
-        if let Some(held) = self.try_take(least, most) {
-            return held;
+        if let Some(reservation) = self.try_take(least, most) {
+            return reservation;
         }
         let ticket = self.next_ticket();
         poll_fn(|context| {
             let mut state = self.state.borrow_mut();
             state.queue.insert(ticket.number, context.waker().clone());
             let is_first = state.queue.keys().next() == Some(&ticket.number);
-            is_first.then(|| self.grant(&mut state, least, most)).flatten().map_or(Poll::Pending, Poll::Ready)
+            is_first.then(|| self.reserve_large(&mut state, least, most)).flatten().map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }
@@ -123,17 +123,17 @@ impl FetchMemory {
         Ticket { state: &self.state, number: state.next_ticket }
     }
 
-    fn try_take(&self, least: usize, most: usize) -> Option<Held> {
+    fn try_take(&self, least: usize, most: usize) -> Option<FetchReservation> {
         let mut state = self.state.borrow_mut();
         if most <= self.total.get() / SMALL_SHARE && state.held + most <= self.total.get() {
             return Some(self.hold(&mut state, most));
         }
-        state.queue.is_empty().then(|| self.grant(&mut state, least, most))?
+        state.queue.is_empty().then(|| self.reserve_large(&mut state, least, most))?
     }
 
-    fn grant(&self, state: &mut State, least: usize, most: usize) -> Option<Held> {
+    fn reserve_large(&self, state: &mut State, least: usize, most: usize) -> Option<FetchReservation> {
         let free = self.free_for_large(state);
-        // Any of the waiting fetches may keep its grant for a whole lease, so a long queue gets small ones.
+        // Any of the waiting fetches may keep its reservation for a whole lease, so a long queue gets small ones.
         let most = most.min(self.total.get() / state.queue.len().clamp(1, CUT_SHARE));
         let needed = least.max(most.min(self.total.get() / CUT_SHARE)).min(self.total.get() / RESERVED_SHARE);
         (free >= needed).then(|| self.hold(state, most.min(free).max(least)))
@@ -143,14 +143,14 @@ impl FetchMemory {
         (self.total.get() - self.total.get() / RESERVED_SHARE).saturating_sub(state.held)
     }
 
-    fn hold(&self, state: &mut State, bytes: usize) -> Held {
+    fn hold(&self, state: &mut State, bytes: usize) -> FetchReservation {
         state.held += bytes;
         state.peak = state.peak.max(state.held);
-        Held { state: Rc::clone(&self.state), bytes }
+        FetchReservation { state: Rc::clone(&self.state), bytes }
     }
 }
 
-impl Held {
+impl FetchReservation {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -172,7 +172,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for FetchReservation {
     fn drop(&mut self) {
         self.set(0);
     }
@@ -185,15 +185,15 @@ mod tests {
 
     use super::*;
 
-    fn at_once(memory: &FetchMemory, least: usize, most: usize) -> Option<Held> {
+    fn at_once(memory: &FetchMemory, least: usize, most: usize) -> Option<FetchReservation> {
         memory.take(least, most).now_or_never()
     }
 
     #[test]
     fn large_fetches_are_served_in_order_and_small_ones_pass_them() {
         let memory = FetchMemory::new(6400);
-        let mut held: Vec<Held> = (0..4).map(|_| at_once(&memory, 100, 1600).unwrap()).collect();
-        assert_eq!(held.iter().map(Held::bytes).collect::<Vec<_>>(), [1600, 1600, 1600, 800]);
+        let mut held: Vec<FetchReservation> = (0..4).map(|_| at_once(&memory, 100, 1600).unwrap()).collect();
+        assert_eq!(held.iter().map(FetchReservation::bytes).collect::<Vec<_>>(), [1600, 1600, 1600, 800]);
         let (mut first, mut second) = (Box::pin(memory.take(100, 1600)), Box::pin(memory.take(100, 1600)));
         assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
         assert_eq!(at_once(&memory, 100, 100).unwrap().bytes(), 100);

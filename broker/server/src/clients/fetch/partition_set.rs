@@ -21,8 +21,8 @@ use thalweg_replica::partition::Changes;
 use thalweg_storage::log::Extent;
 use uuid::Uuid;
 
-use super::look::{Look, Offsets, Outcome};
-use super::room::{Allotment, Room, Unfit};
+use super::response_budget::{ReadLimits, ResponseBudget, Unfit};
+use super::result::{Offsets, Outcome, PartitionRead};
 
 /// The memory of one partition: its entry, and an allowance for the hash table, the lists and its watch.
 pub const PARTITION_BYTES: usize = size_of::<(Key, Entry)>() + 160;
@@ -158,7 +158,7 @@ impl PartitionSet {
     }
 
     /// The slots that need a look, in turn. They stay changed until [`Self::note`].
-    pub fn changed(&mut self) -> Few<(usize, Option<Allotment>)> {
+    pub fn changed(&mut self) -> Few<(usize, Option<ReadLimits>)> {
         self.changes.take().into_iter().for_each(|slot| self.change(slot));
         self.changed.values().map(|slot| (*slot, None)).collect()
     }
@@ -174,11 +174,11 @@ impl PartitionSet {
     }
 
     /// The slots of the backlog that fit a response, in turn.
-    pub fn allot(&self, mut room: Room) -> Few<(usize, Option<Allotment>)> {
+    pub fn allot(&self, mut budget: ResponseBudget) -> Few<(usize, Option<ReadLimits>)> {
         let mut allotted = Few::new();
         for (slot, extent) in self.backlog.values() {
-            match room.allot(extent, self.get(*slot).map_or(0, |(_, wanted)| wanted.size_max_bytes())) {
-                Ok(allotment) => allotted.push((*slot, Some(allotment))),
+            match budget.allot(extent, self.get(*slot).map_or(0, |(_, wanted)| wanted.size_max_bytes())) {
+                Ok(read_limits) => allotted.push((*slot, Some(read_limits))),
                 Err(Unfit::Batch) => {}
                 Err(Unfit::Response) => break,
             }
@@ -186,8 +186,8 @@ impl PartitionSet {
         allotted
     }
 
-    /// Records a look. Its records or its error go to `outcomes`.
-    pub fn note(&mut self, Look { slot, offsets, outcome }: Look, outcomes: &mut Outcomes) {
+    /// Records an owner's result. Its records or its error go to `outcomes`.
+    pub fn note(&mut self, PartitionRead { slot, offsets, outcome }: PartitionRead, outcomes: &mut Outcomes) {
         let Some((_, entry)) = self.entries.get_index_mut(slot) else { return };
         entry.offsets = offsets;
         entry.served_up_to = if let Outcome::Records(records) = &outcome { Some(records.end) } else { None };
@@ -239,7 +239,7 @@ pub(super) mod tests {
     use thalweg_raft_types::GroupId;
 
     use super::*;
-    use crate::clients::fetch::look::Records;
+    use crate::clients::fetch::result::Records;
 
     pub(crate) fn key(partition: i32) -> Key {
         Key { topic: TopicName::default(), topic_id: Uuid::from_u128(7), partition }
@@ -271,13 +271,13 @@ pub(super) mod tests {
             self.set.changes.push(self.set.entries.get_index_of(&key(partition)).unwrap());
         }
 
-        fn round(&mut self, slots: Few<(usize, Option<Allotment>)>, outcomes: &mut Outcomes) {
-            for (slot, allotment) in slots {
+        fn round(&mut self, slots: Few<(usize, Option<ReadLimits>)>, outcomes: &mut Outcomes) {
+            for (slot, read_limits) in slots {
                 let (key, wanted) = self.set.get(slot).unwrap();
                 let end = *self.ends.get(key.partition as usize).unwrap();
                 self.looked_at.push(key.partition);
                 let (group, chunks, aborted) = (GroupId(1), Vec::new(), Vec::new());
-                let outcome = match allotment {
+                let outcome = match read_limits {
                     _ if end < 0 => Outcome::Failed(ErrorCode::NotLeaderOrFollower),
                     _ if wanted.fetch_offset >= end => Outcome::AtEnd,
                     None => Outcome::Available(Extent { size_bytes: 100, size_max_bytes: 100, ..Extent::default() }),
@@ -287,7 +287,7 @@ pub(super) mod tests {
                     }
                 };
                 let offsets = Offsets { high_watermark: end, ..Offsets::UNKNOWN };
-                self.set.note(Look { slot, offsets, outcome }, outcomes);
+                self.set.note(PartitionRead { slot, offsets, outcome }, outcomes);
             }
         }
 
@@ -295,7 +295,7 @@ pub(super) mod tests {
             let (mut outcomes, changed) = (Outcomes::new(), self.set.changed());
             self.looked_at.clear();
             self.round(changed, &mut outcomes);
-            self.round(self.set.allot(Room::new(size_bytes, size_bytes)), &mut outcomes);
+            self.round(self.set.allot(ResponseBudget::new(size_bytes, size_bytes)), &mut outcomes);
             outcomes
         }
 

@@ -48,10 +48,10 @@ pub struct Reader {
 /// Shared by a session and its current request.
 pub type Partitions = Rc<RefCell<PartitionSet>>;
 
-/// The inputs of a look, apart from the partition and the client's position. No watch covers them, so a request with
-/// another viewpoint looks at all partitions.
+/// The inputs of a partition's result, apart from the partition and the client's position. No watch covers them, so a
+/// request with other inputs looks at all partitions.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Viewpoint {
+pub struct SessionInputs {
     pub image_version: u64,
     pub principal: Arc<Principal>,
     pub address: IpAddr,
@@ -64,7 +64,7 @@ pub struct Viewpoint {
 #[derive(Debug)]
 pub struct Session {
     pub partitions: Partitions,
-    pub viewpoint: Viewpoint,
+    pub inputs: SessionInputs,
     epoch: i32,
     by_id: bool,
     used: Instant,
@@ -118,7 +118,7 @@ impl FetchSessions {
 
     /// Creates a session from a full request. The mode is [`Mode::Full`] if the slots or the memory are taken by
     /// sessions that were used recently. The client then fetches without a session.
-    pub fn create(&mut self, partitions: &Partitions, by_id: bool, viewpoint: Viewpoint, now: Instant) -> Mode {
+    pub fn create(&mut self, partitions: &Partitions, by_id: bool, inputs: SessionInputs, now: Instant) -> Mode {
         let size_bytes = SESSION_BYTES + PARTITION_BYTES * partitions.borrow().count();
         let Some(_slot) = self.make_room(size_bytes, now) else { return Mode::Full };
         let id = self.next_id;
@@ -126,7 +126,7 @@ impl FetchSessions {
         let (epoch, mut held) = (INITIAL_EPOCH + 1, Held::default());
         held.set(&self.memory, Kind::Sessions, size_bytes);
         self.sessions
-            .insert(id, Session { partitions: Rc::clone(partitions), viewpoint, epoch, by_id, used: now, held, _slot });
+            .insert(id, Session { partitions: Rc::clone(partitions), inputs, epoch, by_id, used: now, held, _slot });
         Mode::Created(id)
     }
 
@@ -194,11 +194,11 @@ mod tests {
 
     fn create(sessions: &mut FetchSessions, partitions: &[i32], now: Instant) -> i32 {
         let (principal, address) = (Arc::new(Principal::anonymous()), Ipv4Addr::LOCALHOST.into());
-        let viewpoint =
-            Viewpoint { image_version: 1, principal, address, reader: Reader::default(), read_committed: false };
+        let inputs =
+            SessionInputs { image_version: 1, principal, address, reader: Reader::default(), read_committed: false };
         let set = Partitions::default();
         want(&set, partitions);
-        if let Mode::Created(id) = sessions.create(&set, true, viewpoint, now) { id } else { 0 }
+        if let Mode::Created(id) = sessions.create(&set, true, inputs, now) { id } else { 0 }
     }
 
     fn update(sessions: &mut FetchSessions, (id, epoch): (i32, i32), partitions: &[i32]) -> Result<usize, ErrorCode> {

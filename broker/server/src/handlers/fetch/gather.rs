@@ -20,10 +20,10 @@ use thalweg_protocol::{Few, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, yield_if_due};
 
-use crate::clients::fetch::look::{Look, Outcome};
-use crate::clients::fetch::memory::Held;
+use crate::clients::fetch::memory::FetchReservation;
 use crate::clients::fetch::partition_set::{Key, Outcomes, PartitionSet};
-use crate::clients::fetch::room::{Allotment, Room};
+use crate::clients::fetch::response_budget::{ReadLimits, ResponseBudget};
+use crate::clients::fetch::result::{Outcome, PartitionRead};
 use crate::clients::fetch::session::Reader;
 use crate::handlers::topics;
 use crate::metrics::Spent;
@@ -52,7 +52,7 @@ pub(super) struct Gathered {
     pub(super) outcomes: Outcomes,
     /// The size of all records.
     pub(super) size_bytes: usize,
-    pub(super) held: Option<Held>,
+    pub(super) reservation: Option<FetchReservation>,
     /// The cores that were asked.
     pub(super) owners: Few<CoreId>,
 }
@@ -74,7 +74,7 @@ pub(super) async fn gather(context: &Context, limits: &Limits, partitions: &RefC
     let changes = Arc::clone(partitions.borrow().changes());
     let mut is_late = limits.size_min_bytes == 0 || partitions.borrow().count() == 0;
     loop {
-        gathering.look().await;
+        gathering.check_changed().await;
         is_late = is_late || !gathering.gathered.outcomes.is_empty() || Instant::now() >= limits.deadline;
         if is_late || partitions.borrow().has_backlog(limits.size_min_bytes) {
             is_late |= !gathering.read().await;
@@ -88,7 +88,7 @@ pub(super) async fn gather(context: &Context, limits: &Limits, partitions: &RefC
 }
 
 impl Gathering<'_> {
-    async fn look(&mut self) {
+    async fn check_changed(&mut self) {
         let changed = self.partitions.borrow_mut().changed();
         if changed.is_empty() {
             return;
@@ -100,9 +100,11 @@ impl Gathering<'_> {
         // The owner may read at once only if it sees all candidates for the response.
         let is_alone = by_owner.len() == 1 && !self.partitions.borrow().has_backlog(0);
         let may_read = is_alone && self.limits.size_min_bytes <= 1;
-        let held = may_read.then(|| self.context.core.budgets.fetches.try_take_share(SPARE_SHARE)).flatten();
-        let spare = held.as_ref().map(|held| Room::new(self.limits.size_max_bytes, held.bytes()));
-        self.round(by_owner, spare, held).await;
+        let reservation = may_read.then(|| self.context.core.budgets.fetches.try_take_share(SPARE_SHARE)).flatten();
+        let spare = reservation
+            .as_ref()
+            .map(|reservation| ResponseBudget::new(self.limits.size_max_bytes, reservation.bytes()));
+        self.round(by_owner, spare, reservation).await;
     }
 
     /// Reads from the backlog until there are records, or until it is empty. Returns false if no memory came in time.
@@ -110,44 +112,47 @@ impl Gathering<'_> {
         let (core, size_max_bytes) = (&self.context.core, self.limits.size_max_bytes);
         let memory = &core.budgets.fetches;
         while self.gathered.size_bytes == 0 && self.partitions.borrow().has_backlog(0) {
-            let allot = |memory_bytes| self.partitions.borrow().allot(Room::new(size_max_bytes, memory_bytes));
-            let allotments = allot(memory.response_max_bytes()).into_iter().filter_map(|(_, allotment)| allotment);
-            let most = allotments.map(|allotment| allotment.memory_bytes).sum();
+            let allot =
+                |memory_bytes| self.partitions.borrow().allot(ResponseBudget::new(size_max_bytes, memory_bytes));
+            let all_limits = allot(memory.response_max_bytes()).into_iter().filter_map(|(_, read_limits)| read_limits);
+            let most = all_limits.map(|read_limits| read_limits.memory_bytes).sum();
             let least = self.partitions.borrow().memory_min_bytes();
-            let Some(held) = until(core, self.limits.deadline, memory.take(least, most)).await else { return false };
-            let allotted = allot(held.bytes());
+            let Some(reservation) = until(core, self.limits.deadline, memory.take(least, most)).await else {
+                return false;
+            };
+            let allotted = allot(reservation.bytes());
             if allotted.len() > SLOTS_PER_ROUND_MAX {
-                Box::pin(self.rounds(&allotted, Some(held))).await;
+                Box::pin(self.rounds(&allotted, Some(reservation))).await;
             } else {
                 let by_owner = self.plan(allotted);
-                self.round(by_owner, None, Some(held)).await;
+                self.round(by_owner, None, Some(reservation)).await;
             }
         }
         true
     }
 
     /// Like [`Self::round`], for a long list.
-    async fn rounds(&mut self, slots: &[(usize, Option<Allotment>)], held: Option<Held>) {
+    async fn rounds(&mut self, slots: &[(usize, Option<ReadLimits>)], reservation: Option<FetchReservation>) {
         let mut held_bytes = 0;
         for some in slots.chunks(SLOTS_PER_ROUND_MAX) {
             yield_if_due().await;
             let by_owner = self.plan(some.iter().copied().collect());
             held_bytes += self.round(by_owner, None, None).await;
         }
-        self.gathered.held = held.and_then(|held| held.settle(held_bytes));
+        self.gathered.reservation = reservation.and_then(|reservation| reservation.settle(held_bytes));
     }
 
     /// Sorts the slots by owner. Each round resolves and authorizes its partitions anew, so no records are read under
     /// an earlier image's ACLs, and a migrated replica is found on its new core.
-    fn plan(&mut self, slots: Few<(usize, Option<Allotment>)>) -> ByOwner {
+    fn plan(&mut self, slots: Few<(usize, Option<ReadLimits>)>) -> ByOwner {
         let (mut partitions, mut by_owner) = (self.partitions.borrow_mut(), ByOwner::new());
         let mut resolver = Resolver::new(self.context, Some(&self.limits.reader));
-        for (slot, allotment) in slots {
+        for (slot, read_limits) in slots {
             let Some((key, wanted)) = partitions.get(slot) else { continue };
             match resolver.group(key) {
                 Ok(group) => {
                     let owner = self.context.core.owner(group);
-                    let item = Item { slot, group, wanted, allotment };
+                    let item = Item { slot, group, wanted, read_limits };
                     let at = by_owner.partition_point(|(core, _)| *core < owner);
                     match by_owner.get_mut(at) {
                         Some((core, items)) if *core == owner => items.push(item),
@@ -156,17 +161,24 @@ impl Gathering<'_> {
                 }
                 // Kafka resolves an id only when the request arrives.
                 Err(ErrorCode::UnknownTopicId) if self.has_waited => {
-                    partitions
-                        .note(Look::failed(slot, ErrorCode::UnknownTopicOrPartition), &mut self.gathered.outcomes);
+                    partitions.note(
+                        PartitionRead::failed(slot, ErrorCode::UnknownTopicOrPartition),
+                        &mut self.gathered.outcomes,
+                    );
                 }
-                Err(code) => partitions.note(Look::failed(slot, code), &mut self.gathered.outcomes),
+                Err(code) => partitions.note(PartitionRead::failed(slot, code), &mut self.gathered.outcomes),
             }
         }
         by_owner
     }
 
-    /// Asks the owners at the same time. `held` covers their reads. Returns the memory that the records keep.
-    async fn round(&mut self, by_owner: ByOwner, spare: Option<Room>, held: Option<Held>) -> usize {
+    /// Asks the owners at the same time. `reservation` covers their reads. Returns the memory that the records keep.
+    async fn round(
+        &mut self,
+        by_owner: ByOwner,
+        spare: Option<ResponseBudget>,
+        reservation: Option<FetchReservation>,
+    ) -> usize {
         for (owner, _) in &by_owner {
             if let Err(at) = self.gathered.owners.binary_search(owner) {
                 self.gathered.owners.insert(at, *owner);
@@ -181,18 +193,18 @@ impl Gathering<'_> {
             join_all([first].into_iter().chain(asked)).await.into()
         };
         let (mut partitions, mut longest, mut held_bytes) = (self.partitions.borrow_mut(), Spent::default(), 0);
-        for (looks, spent) in replies {
+        for (results, spent) in replies {
             longest = std::cmp::max_by_key(longest, spent, Spent::total);
-            for look in looks {
-                if let Outcome::Records(records) = &look.outcome {
+            for result in results {
+                if let Outcome::Records(records) = &result.outcome {
                     self.gathered.size_bytes += records.size_bytes;
                     held_bytes += records.held_bytes;
                 }
-                partitions.note(look, &mut self.gathered.outcomes);
+                partitions.note(result, &mut self.gathered.outcomes);
             }
         }
         self.context.timeline.add(longest);
-        self.gathered.held = held.and_then(|held| held.settle(held_bytes));
+        self.gathered.reservation = reservation.and_then(|reservation| reservation.settle(held_bytes));
         held_bytes
     }
 
@@ -200,14 +212,15 @@ impl Gathering<'_> {
         &self,
         owner: CoreId,
         items: Few<Item>,
-        spare: Option<Room>,
-    ) -> impl Future<Output = (Few<Look>, Spent)> + use<> {
+        spare: Option<ResponseBudget>,
+    ) -> impl Future<Output = (Few<PartitionRead>, Spent)> + use<> {
         let slots: Few<usize> = items.iter().map(|item| item.slot).collect();
         let (reader, changes) = (self.limits.reader.clone(), Arc::clone(self.partitions.borrow().changes()));
         let order = Order { items, read_committed: self.limits.read_committed, reader, changes, spare };
         let asked = self.context.core.on(owner, move |core| execute(core, order));
         async move {
-            let stopping = || slots.iter().map(|slot| Look::failed(*slot, ErrorCode::NotLeaderOrFollower)).collect();
+            let stopping =
+                || slots.iter().map(|slot| PartitionRead::failed(*slot, ErrorCode::NotLeaderOrFollower)).collect();
             asked.await.unwrap_or_else(|_| (stopping(), Spent::default()))
         }
     }

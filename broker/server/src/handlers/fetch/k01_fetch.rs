@@ -28,13 +28,13 @@ use thalweg_reactor::yield_if_due;
 
 use super::gather::{Gathered, Limits, gather, unwatch};
 use super::response;
-use crate::clients::fetch::look::Outcome;
-use crate::clients::fetch::memory::Held;
+use crate::clients::fetch::memory::FetchReservation;
 use crate::clients::fetch::partition_set::{Key, Outcomes, PARTITION_BYTES, PartitionSet, Wanted};
-use crate::clients::fetch::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Reader, Viewpoint};
+use crate::clients::fetch::result::Outcome;
+use crate::clients::fetch::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Reader, SessionInputs};
 use crate::handlers::stepwise::Pace;
 use crate::handlers::topics;
-use crate::request::{Answer, Context, Loan};
+use crate::request::{Answer, Context, ResponseRecords};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 4, max: 18 };
 
@@ -84,7 +84,7 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
         // The request's frame has no references left.
         context.memory.let_go();
     }
-    let Gathered { outcomes, size_bytes, held, owners } = gather(&context, &limits, &partitions).await;
+    let Gathered { outcomes, size_bytes, reservation, owners } = gather(&context, &limits, &partitions).await;
     let mode = match mode {
         Mode::Created(id) if context.client.moves_to_fetch_from(owners.iter().copied()) => {
             context.core.clients.fetch_sessions.borrow_mut().close(id);
@@ -101,7 +101,7 @@ async fn fetch(context: Context, request: FetchRequest) -> Answer {
     if context.meter.as_ref().is_some_and(|meter| !meter.may_fetch(size_bytes)) {
         return throttled(&context, mode);
     }
-    context.memory.lend(held.map(|held| loan(held, &outcomes)));
+    context.memory.attach_records(reservation.map(|reservation| response_records(reservation, &outcomes)));
     let answer = response::lay_out(&context, mode, &partitions, outcomes, limits.read_committed).await;
     if context.memory.is_large() {
         context.discard(Rc::into_inner(partitions)).await;
@@ -117,14 +117,14 @@ pub(crate) fn granted_wait(context: &Context, asked_ms: i32) -> Duration {
     context.client.login_left().map_or(wait, |left| wait.min(left))
 }
 
-fn loan(held: Held, outcomes: &Outcomes) -> Loan {
-    let mut loan = Loan::new(held);
+fn response_records(reservation: FetchReservation, outcomes: &Outcomes) -> ResponseRecords {
+    let mut reserved = ResponseRecords::new(reservation);
     for outcome in outcomes.values() {
         if let Outcome::Records(records) = outcome {
-            loan.cover(records.group, &records.chunks);
+            reserved.cover(records.group, &records.chunks);
         }
     }
-    loan
+    reserved
 }
 
 /// The memory of a waiting fetch, without its partitions.
@@ -154,7 +154,7 @@ fn limits(context: &Context, request: &FetchRequest, wait: Duration) -> Limits {
     let size_min_bytes = usize::try_from(request.min_bytes).unwrap_or(0).min(size_max_bytes);
     Limits {
         size_min_bytes,
-        size_max_bytes: context.client.grant.bytes().clamp(size_min_bytes, size_max_bytes),
+        size_max_bytes: context.client.response_limit.bytes().clamp(size_min_bytes, size_max_bytes),
         read_committed: request.isolation_level == 1,
         reader: reader(context, request),
         deadline: Instant::now() + wait,
@@ -194,7 +194,7 @@ async fn open_session(
         if epoch == FINAL_EPOCH {
             return Ok((Mode::Full, partitions));
         }
-        let mode = sessions.borrow_mut().create(&partitions, by_id, viewpoint(context, limits), Instant::now());
+        let mode = sessions.borrow_mut().create(&partitions, by_id, session_inputs(context, limits), Instant::now());
         return Ok((mode, partitions));
     }
 
@@ -208,9 +208,9 @@ async fn open_session(
         return Ok((Mode::Full, partitions));
     }
 
-    let viewpoint = viewpoint(context, limits);
-    if session.viewpoint != viewpoint {
-        session.viewpoint = viewpoint;
+    let inputs = session_inputs(context, limits);
+    if session.inputs != inputs {
+        session.inputs = inputs;
         let mut pace = Pace::of_partitions();
         for slot in 0..count {
             pace.advance().await;
@@ -260,8 +260,8 @@ async fn forget(context: &Context, partitions: &Partitions, named: Vec<Forgotten
     }
 }
 
-fn viewpoint(context: &Context, limits: &Limits) -> Viewpoint {
-    Viewpoint {
+fn session_inputs(context: &Context, limits: &Limits) -> SessionInputs {
+    SessionInputs {
         image_version: context.core.view.image().version,
         principal: context.client.principal(),
         address: context.client.address.ip(),

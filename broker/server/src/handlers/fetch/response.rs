@@ -11,8 +11,8 @@ use thalweg_protocol::messages::{BrokerId, ProducerId, TopicName};
 use thalweg_reactor::unblock;
 use uuid::Uuid;
 
-use crate::clients::fetch::look::{Offsets, Outcome};
 use crate::clients::fetch::partition_set::{Key, Outcomes, PartitionSet};
+use crate::clients::fetch::result::{Offsets, Outcome};
 use crate::clients::fetch::session::Mode;
 use crate::handlers::stepwise::Pace;
 use crate::handlers::topics;

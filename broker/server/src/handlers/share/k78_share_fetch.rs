@@ -31,14 +31,14 @@ use thalweg_reactor::yield_now;
 
 use super::Acknowledged;
 use super::fetch::{Got, Item, Left, Order, acquire, wait};
-use crate::clients::fetch::memory::Held;
+use crate::clients::fetch::memory::FetchReservation;
 use crate::clients::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::creation;
 use crate::handlers::fetch::k01_fetch::{PAUSE_INSTEAD_OF_WAIT, granted_wait};
 use crate::handlers::share;
 use crate::handlers::stepwise::{self, Pace};
 use crate::reads::watch::{Waits, until};
-use crate::request::{Answer, Context, Loan};
+use crate::request::{Answer, Context, ResponseRecords};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
@@ -109,10 +109,10 @@ async fn fetch(context: &Context, mut request: ShareFetchRequest) -> Result<Answ
         context.memory.let_go();
         let quota_max_bytes = context.meter.as_ref().map_or(usize::MAX, |meter| meter.fetch_max_bytes());
         let size_bytes = size_wanted_bytes.min(context.core.budgets.fetches.response_max_bytes()).min(quota_max_bytes);
-        let size_bytes = size_bytes.min(context.client.grant.bytes());
-        let (found, held) =
+        let size_bytes = size_bytes.min(context.client.response_limit.bytes());
+        let (found, reservation) =
             gather(context, &member, &wanted, Left { wanted: limit, size_bytes, memory_bytes: 0 }, deadline).await;
-        context.memory.lend(held.map(|held| loan(held, &found)));
+        context.memory.attach_records(reservation.map(|reservation| response_records(reservation, &found)));
         for (partition, got) in found {
             pace.advance().await;
             bytes += got.size_bytes();
@@ -140,14 +140,14 @@ async fn fetch(context: &Context, mut request: ShareFetchRequest) -> Result<Answ
     Ok(lay_out(context, lock_ms, answers).await)
 }
 
-fn loan(held: Held, found: &[(TopicIndex, Got)]) -> Loan {
-    let mut loan = Loan::new(held);
+fn response_records(reservation: FetchReservation, found: &[(TopicIndex, Got)]) -> ResponseRecords {
+    let mut reserved = ResponseRecords::new(reservation);
     for (_, got) in found {
         if let Some(group) = got.group {
-            loan.cover(group, &got.records);
+            reserved.cover(group, &got.records);
         }
     }
-    loan
+    reserved
 }
 
 /// Whether a request asks for records. A request that renews locks must set all four fields to 0.
@@ -220,15 +220,16 @@ async fn gather(
     wanted: &[TopicIndex],
     all: Left,
     deadline: Instant,
-) -> (Vec<(TopicIndex, Got)>, Option<Held>) {
+) -> (Vec<(TopicIndex, Got)>, Option<FetchReservation>) {
     loop {
-        let Acquisition { by_owner, found, held } = acquire_admitted(context, member, wanted, all, deadline).await;
+        let Acquisition { by_owner, found, reservation } =
+            acquire_admitted(context, member, wanted, all, deadline).await;
         let settled = found.iter().any(Got::is_news);
         // Waiting is useless if the response cannot hold any records.
         let none_asked = by_owner.is_empty() || all.is_used_up();
         if settled || none_asked || Instant::now() >= deadline || context.core.shared.is_stopping() {
             let named = found.into_iter().filter_map(|got| Some((*wanted.get(got.slot)?, got)));
-            return (named.collect(), held);
+            return (named.collect(), reservation);
         }
         context.timeline.waiting(wait_for_any(context, &by_owner, deadline)).await;
         // Another member may acquire the records first. Yield, so that this loop cannot starve the core's other tasks.
@@ -242,7 +243,7 @@ struct Acquisition {
     by_owner: ByOwner,
     /// Their results, and then the errors of the other partitions.
     found: Vec<Got>,
-    held: Option<Held>,
+    reservation: Option<FetchReservation>,
 }
 
 /// Acquires the available records. Waits for memory if the first of them does not fit the spare reservation.
@@ -255,24 +256,26 @@ async fn acquire_admitted(
 ) -> Acquisition {
     let memory = &context.core.budgets.fetches;
     // An owner may first wait for a share-partition's state, so spare reservations must leave room for other fetches.
-    let mut held = if memory.is_short() { None } else { memory.try_take_share(SPARE_SHARE) };
+    let mut reservation = if memory.is_short() { None } else { memory.try_take_share(SPARE_SHARE) };
     let mut late_reservations = 0;
     loop {
         // A right can be withdrawn during a wait for records or for memory.
         let (by_owner, refused) = plan(context, member, wanted).await;
-        let left = Left { memory_bytes: held.as_ref().map_or(0, Held::bytes), ..all };
+        let left = Left { memory_bytes: reservation.as_ref().map_or(0, FetchReservation::bytes), ..all };
         let mut found = acquire_in_turn(context, member, &by_owner, left).await;
-        held = held.and_then(|held| held.settle(found.iter().map(|got| got.held_bytes).sum()));
-        let unread = found.last().and_then(|got| got.unread).filter(|_| held.is_none());
+        reservation =
+            reservation.and_then(|reservation| reservation.settle(found.iter().map(|got| got.held_bytes).sum()));
+        let unread = found.last().and_then(|got| got.unread).filter(|_| reservation.is_none());
         found.extend(refused);
 
         let Some(unread) = unread.filter(|_| late_reservations < LATE_RESERVATIONS_MAX) else {
-            return Acquisition { by_owner, found, held };
+            return Acquisition { by_owner, found, reservation };
         };
         late_reservations += usize::from(Instant::now() >= deadline);
-        held = until(&context.core, deadline, memory.take(unread.memory_min_bytes(), unread.memory_bytes())).await;
-        if held.is_none() {
-            return Acquisition { by_owner, found, held };
+        reservation =
+            until(&context.core, deadline, memory.take(unread.memory_min_bytes(), unread.memory_bytes())).await;
+        if reservation.is_none() {
+            return Acquisition { by_owner, found, reservation };
         }
     }
 }

@@ -4,7 +4,7 @@ use thalweg_storage::log::Extent;
 
 /// The part of a response that is still free.
 #[derive(Clone, Copy, Debug)]
-pub struct Room {
+pub struct ResponseBudget {
     size_bytes: usize,
     memory_bytes: usize,
     is_untouched: bool,
@@ -12,14 +12,14 @@ pub struct Room {
 
 /// The limits on one partition's read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Allotment {
+pub struct ReadLimits {
     pub size_max_bytes: usize,
     pub memory_bytes: usize,
     /// The first partition with records returns at least one batch, however large (KIP-74).
     pub is_first: bool,
 }
 
-/// Why a partition gets no allotment.
+/// Why a partition gets no part of the budget.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Unfit {
     /// Its first batch exceeds its own limit. It must come first in a later response.
@@ -28,7 +28,7 @@ pub enum Unfit {
     Response,
 }
 
-impl Room {
+impl ResponseBudget {
     pub fn new(size_bytes: usize, memory_bytes: usize) -> Self {
         Self { size_bytes, memory_bytes, is_untouched: true }
     }
@@ -38,7 +38,7 @@ impl Room {
     }
 
     /// Takes the next partition's part. `limit_bytes` is the client's limit for that partition.
-    pub fn allot(&mut self, extent: &Extent, limit_bytes: usize) -> Result<Allotment, Unfit> {
+    pub fn allot(&mut self, extent: &Extent, limit_bytes: usize) -> Result<ReadLimits, Unfit> {
         let (is_first, least_bytes) = (self.is_untouched, extent.first_batch_bytes.max(1));
         if !is_first && least_bytes > limit_bytes {
             return Err(Unfit::Batch);
@@ -52,7 +52,7 @@ impl Room {
         self.size_bytes = self.size_bytes.saturating_sub(size_max_bytes);
         self.memory_bytes = self.memory_bytes.saturating_sub(memory_bytes);
         self.is_untouched = false;
-        Ok(Allotment { size_max_bytes, memory_bytes, is_first })
+        Ok(ReadLimits { size_max_bytes, memory_bytes, is_first })
     }
 }
 
@@ -64,25 +64,25 @@ mod tests {
         Extent { size_bytes, size_max_bytes: size_bytes, first_batch_bytes, ..Extent::default() }
     }
 
-    fn allot(room: &mut Room, extent: Extent, limit_bytes: usize) -> Result<(usize, usize), Unfit> {
-        room.allot(&extent, limit_bytes).map(|given| (given.size_max_bytes, given.memory_bytes))
+    fn allot(budget: &mut ResponseBudget, extent: Extent, limit_bytes: usize) -> Result<(usize, usize), Unfit> {
+        budget.allot(&extent, limit_bytes).map(|given| (given.size_max_bytes, given.memory_bytes))
     }
 
     #[test]
     fn only_the_first_partition_exceeds_a_limit() {
-        let mut room = Room::new(1000, 1000);
-        assert_eq!(allot(&mut room, tail(300, 300), 100), Ok((300, 300)));
-        assert_eq!(allot(&mut room, tail(300, 300), 100), Err(Unfit::Batch));
-        assert_eq!(allot(&mut room, tail(10, 900), 900), Ok((700, 700)));
-        assert_eq!(allot(&mut room, tail(10, 10), 100), Err(Unfit::Response));
-        assert_eq!(allot(&mut Room::new(0, 0), tail(300, 900), 0), Ok((300, 300)));
+        let mut budget = ResponseBudget::new(1000, 1000);
+        assert_eq!(allot(&mut budget, tail(300, 300), 100), Ok((300, 300)));
+        assert_eq!(allot(&mut budget, tail(300, 300), 100), Err(Unfit::Batch));
+        assert_eq!(allot(&mut budget, tail(10, 900), 900), Ok((700, 700)));
+        assert_eq!(allot(&mut budget, tail(10, 10), 100), Err(Unfit::Response));
+        assert_eq!(allot(&mut ResponseBudget::new(0, 0), tail(300, 900), 0), Ok((300, 300)));
     }
 
     #[test]
     fn a_slice_is_charged_with_its_whole_window() {
-        let (mut room, on_disk) = (Room::new(1000, 1000), Extent { window_bytes: 400, ..tail(0, 50) });
+        let (mut budget, on_disk) = (ResponseBudget::new(1000, 1000), Extent { window_bytes: 400, ..tail(0, 50) });
         assert_eq!(
-            [(); 3].map(|()| allot(&mut room, on_disk, 50)),
+            [(); 3].map(|()| allot(&mut budget, on_disk, 50)),
             [Ok((50, 400)), Ok((50, 400)), Err(Unfit::Response)]
         );
     }

@@ -1,4 +1,4 @@
-//! The result of an owner's look at one partition of a fetch.
+//! An owner's result for one partition of a fetch.
 
 use bytes::Bytes;
 use thalweg_protocol::error::ErrorCode;
@@ -7,9 +7,9 @@ use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_storage::log::{AbortedTransaction, Extent};
 
-/// The result for one partition.
+/// The offsets of one partition, with its records or the reason why it has none.
 #[derive(Debug)]
-pub struct Look {
+pub struct PartitionRead {
     pub slot: usize,
     pub offsets: Offsets,
     pub outcome: Outcome,
@@ -63,7 +63,7 @@ impl Records {
     }
 }
 
-impl Look {
+impl PartitionRead {
     pub fn failed(slot: usize, code: ErrorCode) -> Self {
         Self { slot, offsets: Offsets::UNKNOWN, outcome: Outcome::Failed(code) }
     }

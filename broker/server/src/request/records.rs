@@ -4,11 +4,11 @@ use bytes::Bytes;
 use thalweg_protocol::Few;
 use thalweg_raft_types::GroupId;
 
-use crate::clients::fetch::memory::Held;
+use crate::clients::fetch::memory::FetchReservation;
 
 /// The reservation for a response's records, and their partitions.
-pub(crate) struct Loan {
-    _held: Held,
+pub(crate) struct ResponseRecords {
+    _reservation: FetchReservation,
     pub(crate) shares: Few<PartitionShare>,
 }
 
@@ -20,9 +20,9 @@ pub(crate) struct PartitionShare {
     pub(crate) size_bytes: usize,
 }
 
-impl Loan {
-    pub(crate) const fn new(held: Held) -> Self {
-        Self { _held: held, shares: Few::new() }
+impl ResponseRecords {
+    pub(crate) const fn new(reservation: FetchReservation) -> Self {
+        Self { _reservation: reservation, shares: Few::new() }
     }
 
     /// Notes one partition's chunks, each of whole batches.
