@@ -12,7 +12,7 @@ pub(crate) const USUAL_RECORD_BYTES: usize = 96;
 pub enum CodecError {
     /// The record is truncated.
     #[error("the record ends in the middle of its {0}")]
-    Cut(&'static str),
+    Truncated(&'static str),
     /// A length is negative or reaches past the end.
     #[error("the length of the record's {what} is {length}")]
     Length {
@@ -89,7 +89,7 @@ pub(super) fn varint(from: &mut &[u8], what: &'static str) -> Result<u64, CodecE
     let mut value = 0;
     // Kafka's unsigned varints have 32 bits, which take at most 5 bytes.
     for shift in (0..35).step_by(7) {
-        let byte = from.try_get_u8().map_err(|_| CodecError::Cut(what))?;
+        let byte = from.try_get_u8().map_err(|_| CodecError::Truncated(what))?;
         value |= u64::from(byte & 0x7F) << shift;
         if byte & 0x80 == 0 {
             return Ok(value);
@@ -99,11 +99,11 @@ pub(super) fn varint(from: &mut &[u8], what: &'static str) -> Result<u64, CodecE
 }
 
 pub(super) fn int32(from: &mut &[u8], what: &'static str) -> Result<i32, CodecError> {
-    from.try_get_i32().map_err(|_| CodecError::Cut(what))
+    from.try_get_i32().map_err(|_| CodecError::Truncated(what))
 }
 
 pub(super) fn int64(from: &mut &[u8], what: &'static str) -> Result<i64, CodecError> {
-    from.try_get_i64().map_err(|_| CodecError::Cut(what))
+    from.try_get_i64().map_err(|_| CodecError::Truncated(what))
 }
 
 pub(super) fn text(from: &mut &[u8], what: &'static str) -> Result<StrBytes, CodecError> {
@@ -111,7 +111,7 @@ pub(super) fn text(from: &mut &[u8], what: &'static str) -> Result<StrBytes, Cod
 }
 
 pub(super) fn nullable(from: &mut &[u8], what: &'static str) -> Result<Option<StrBytes>, CodecError> {
-    let length = from.try_get_i16().map_err(|_| CodecError::Cut(what))?;
+    let length = from.try_get_i16().map_err(|_| CodecError::Truncated(what))?;
     if length == -1 {
         return Ok(None);
     }

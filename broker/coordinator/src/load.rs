@@ -17,7 +17,7 @@ pub enum LoadError {
     Record { topic: &'static str, offset: KafkaOffset, error: CodecError },
     /// The bytes end in a partial batch.
     #[error("a batch of {topic} is truncated after {available} bytes")]
-    Cut { topic: &'static str, available: usize },
+    Truncated { topic: &'static str, available: usize },
 }
 
 /// The reader for the partitions of one internal topic.
@@ -45,7 +45,7 @@ impl LogOf {
         }
         match batches.rest().len() {
             0 => Ok(()),
-            available => Err(LoadError::Cut { topic: self.topic, available }),
+            available => Err(LoadError::Truncated { topic: self.topic, available }),
         }
     }
 

@@ -180,7 +180,7 @@ impl Writer {
     }
 
     pub(crate) fn decode(mut field: &[u8]) -> Result<Self, CodecError> {
-        Ok(match field.try_get_u8().map_err(|_| CodecError::Cut("writer"))? {
+        Ok(match field.try_get_u8().map_err(|_| CodecError::Truncated("writer"))? {
             LINK => Self::Link,
             CLIENT => {
                 let copy = MetadataVersion(int64(&mut field, "copy")?.cast_unsigned());

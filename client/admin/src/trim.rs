@@ -17,53 +17,53 @@ use crate::{Error, Result};
 const ELECTION_WAIT: Duration = Duration::from_millis(250);
 const TRIAL_TIMEOUT_MS: i32 = 3000;
 
-/// A partition's start offset.
+/// A partition's start offset, before and after the trim.
 #[derive(Clone, Copy, Serialize)]
-pub struct Cut {
+pub struct PartitionTrim {
     pub partition: i32,
     pub before: i64,
     pub after: i64,
 }
 
 /// Changes nothing. Fails if the broker would refuse the deletion.
-pub async fn plan(brokers: &mut impl Brokers, topic: &Topic, before: Until) -> Result<Vec<Cut>> {
+pub async fn plan(brokers: &mut impl Brokers, topic: &Topic, before: Until) -> Result<Vec<PartitionTrim>> {
     // The ends come first: a record that arrives before the lookup by time then cannot be deleted.
     let mut extents = Extents::look_up(brokers, &[topic]).await;
     if let Some(unix_ms) = before.unix_ms {
         extents.look_up_times(brokers, &[(topic, unix_ms)]).await;
     }
-    let cuts = cuts(topic, &extents, before)?;
+    let trims = trims(topic, &extents, before)?;
 
     // DeleteRecords has no dry run, but no record lies before offset 0.
-    let trial = cuts.first().map(|cut| Cut { after: 0, ..*cut });
+    let trial = trims.first().map(|trim| PartitionTrim { after: 0, ..*trim });
     send(brokers, topic, trial.as_slice(), TRIAL_TIMEOUT_MS).await?;
-    Ok(cuts)
+    Ok(trims)
 }
 
 /// `extents` must have the time of `before`.
-pub(crate) fn cuts(topic: &Topic, extents: &Extents, before: Until) -> Result<Vec<Cut>> {
+pub(crate) fn trims(topic: &Topic, extents: &Extents, before: Until) -> Result<Vec<PartitionTrim>> {
     let Extent { starts, ends, times } = extents.of(&topic.name, before.unix_ms)?;
-    let cuts = topic.partitions.iter().map(|it| {
+    let trims = topic.partitions.iter().map(|it| {
         let (partition, start, end) = (it.index, starts.get(it.index)?, ends.get(it.index)?);
         let by_time = times.map(|times| times.get(partition)).transpose()?.filter(|offset| *offset >= 0);
         match before.offset {
             Some(offset) if offset > end => Err(Error::BeyondEnd { partition, end }),
             offset => {
                 let after = offset.or(by_time).unwrap_or(end).max(start);
-                Ok(Cut { partition, before: start, after })
+                Ok(PartitionTrim { partition, before: start, after })
             }
         }
     });
-    cuts.collect()
+    trims.collect()
 }
 
 /// Follows the partitions to their next leaders, for up to `timeout_ms`. A repetition deletes nothing more.
-pub async fn delete(brokers: &mut impl Brokers, topic: &Topic, cuts: &[Cut], timeout_ms: i32) -> Result<()> {
-    let cuts: Vec<Cut> = cuts.iter().copied().filter(|cut| cut.after > cut.before).collect();
+pub async fn delete(brokers: &mut impl Brokers, topic: &Topic, trims: &[PartitionTrim], timeout_ms: i32) -> Result<()> {
+    let trims: Vec<PartitionTrim> = trims.iter().copied().filter(|trim| trim.after > trim.before).collect();
     let deadline = Instant::now() + Duration::from_millis(timeout_ms.unsigned_abs().into());
     let mut current = topic.clone();
     loop {
-        match send(brokers, &current, &cuts, timeout_ms).await {
+        match send(brokers, &current, &trims, timeout_ms).await {
             Err(Error::Client(error)) if may_pass(&error) && Instant::now() < deadline => {}
             outcome => return outcome,
         }
@@ -81,13 +81,13 @@ fn may_pass(error: &thalweg_client::Error) -> bool {
     error.code().is_none_or(|code| code.is_retriable())
 }
 
-async fn send(brokers: &mut impl Brokers, topic: &Topic, cuts: &[Cut], timeout_ms: i32) -> Result<()> {
+async fn send(brokers: &mut impl Brokers, topic: &Topic, trims: &[PartitionTrim], timeout_ms: i32) -> Result<()> {
     let name = &topic.name;
     let leaders: BTreeMap<i32, i32> = topic.partitions.iter().map(|it| (it.index, it.leader.unwrap_or(-1))).collect();
     let mut by_leader: BTreeMap<i32, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-    for cut in cuts {
-        let partition = DeleteRecordsPartition::default().with_partition_index(cut.partition).with_offset(cut.after);
-        by_leader.entry(leaders.get(&cut.partition).copied().unwrap_or(-1)).or_default().push(partition);
+    for trim in trims {
+        let partition = DeleteRecordsPartition::default().with_partition_index(trim.partition).with_offset(trim.after);
+        by_leader.entry(leaders.get(&trim.partition).copied().unwrap_or(-1)).or_default().push(partition);
     }
 
     for (leader, partitions) in by_leader {

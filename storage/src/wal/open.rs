@@ -254,7 +254,7 @@ impl Walk<'_> {
                     self.unconfirmed.push(block);
                 }
                 (Decision::NextFile, _) => break next,
-                (Decision::Cut, found) => {
+                (Decision::Truncate, found) => {
                     report_cut(file, position, self.expected, &found);
                     break None;
                 }

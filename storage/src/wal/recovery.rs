@@ -44,7 +44,7 @@ pub enum Decision {
     /// Continue in the file that starts with the block.
     NextFile,
     /// The log ends here. What follows was never acknowledged.
-    Cut,
+    Truncate,
     /// Acknowledged records are lost. Stop, and report the position.
     Corrupt,
 }
@@ -67,6 +67,6 @@ pub const fn decide(here: Here, later: Later) -> Decision {
         (_, L::Continues) => D::NextFile,
         (H::Expected, L::Silent | L::Durable) => D::Accept,
         (H::Nothing | H::Stale | H::Ahead, L::Durable) => D::Corrupt,
-        (H::Nothing | H::Stale | H::Ahead, L::Silent) => D::Cut,
+        (H::Nothing | H::Stale | H::Ahead, L::Silent) => D::Truncate,
     }
 }

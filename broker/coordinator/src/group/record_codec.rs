@@ -128,7 +128,7 @@ fn encode_group(group: &GroupRecord) -> Result<Bytes, CodecError> {
 
 /// The record with this key and value (`None`: a tombstone).
 pub(crate) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, CodecError> {
-    let version = key.try_get_i16().map_err(|_| CodecError::Cut("key"))?;
+    let version = key.try_get_i16().map_err(|_| CodecError::Truncated("key"))?;
     match version {
         0..=OFFSET_KEY_VERSION_MAX => {
             let group = text(&mut key, "group")?;
@@ -157,15 +157,15 @@ fn decode_newer(version: i16, key: &mut &[u8], value: Option<&[u8]>) -> Result<R
 }
 
 fn decode_followed(mut from: &[u8]) -> Result<ForkNumber, CodecError> {
-    let version = from.try_get_i16().map_err(|_| CodecError::Cut("version"))?;
+    let version = from.try_get_i16().map_err(|_| CodecError::Truncated("version"))?;
     if version != OWN_VALUE_VERSION {
         return Err(CodecError::Version(version));
     }
-    from.try_get_u64().map(ForkNumber).map_err(|_| CodecError::Cut("fork"))
+    from.try_get_u64().map(ForkNumber).map_err(|_| CodecError::Truncated("fork"))
 }
 
 fn decode_offset(mut from: &[u8]) -> Result<CommittedOffset, CodecError> {
-    let version = from.try_get_i16().map_err(|_| CodecError::Cut("version"))?;
+    let version = from.try_get_i16().map_err(|_| CodecError::Truncated("version"))?;
     if !(0..=OFFSET_VALUE_VERSION).contains(&version) {
         return Err(CodecError::Version(version));
     }
@@ -206,7 +206,7 @@ fn tagged_fields(from: &mut &[u8]) -> Result<Tagged, CodecError> {
 }
 
 fn decode_group(mut from: &[u8]) -> Result<GroupRecord, CodecError> {
-    let version = from.try_get_i16().map_err(|_| CodecError::Cut("version"))?;
+    let version = from.try_get_i16().map_err(|_| CodecError::Truncated("version"))?;
     if !(0..=3).contains(&version) {
         return Err(CodecError::Version(version));
     }

@@ -133,15 +133,15 @@ fn put_tags(to: &mut BytesMut, tags: Tags) {
 
 /// The record with this key and value (`None`: a tombstone).
 pub(super) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, CodecError> {
-    let version = key.try_get_i16().map_err(|_| CodecError::Cut("key"))?;
+    let version = key.try_get_i16().map_err(|_| CodecError::Truncated("key"))?;
     if !matches!(version, SNAPSHOT_KEY | UPDATE_KEY) {
         return Ok(Record::Other(version));
     }
     let group = text(&mut key, "group")?;
-    let topic = Uuid::from_slice(take(&mut key, "topic id", 16)?).map_err(|_| CodecError::Cut("topic id"))?;
+    let topic = Uuid::from_slice(take(&mut key, "topic id", 16)?).map_err(|_| CodecError::Truncated("topic id"))?;
     let of = StateKey { group, topic, partition: int32(&mut key, "partition")? };
     let Some(mut from) = value else { return Ok(Record::Snapshot(of, None)) };
-    let value_version = from.try_get_i16().map_err(|_| CodecError::Cut("version"))?;
+    let value_version = from.try_get_i16().map_err(|_| CodecError::Truncated("version"))?;
     if value_version != VALUE_VERSION {
         return Err(CodecError::Version(value_version));
     }
@@ -181,8 +181,8 @@ fn batches(from: &mut &[u8]) -> Result<Vec<StateBatch>, CodecError> {
         .map(|_| {
             let first = int64(from, "first offset")?;
             let last = int64(from, "last offset")?;
-            let state = from.try_get_i8().map_err(|_| CodecError::Cut("delivery state"))?;
-            let delivery_count = from.try_get_i16().map_err(|_| CodecError::Cut("delivery count"))?;
+            let state = from.try_get_i8().map_err(|_| CodecError::Truncated("delivery state"))?;
+            let delivery_count = from.try_get_i16().map_err(|_| CodecError::Truncated("delivery count"))?;
             tagged(from, |_, _| Ok(()))?;
             Ok(StateBatch { first, last, state, delivery_count })
         })
@@ -195,7 +195,7 @@ fn tags(from: &mut &[u8]) -> Result<Tags, CodecError> {
     tagged(from, |tag, mut field| {
         match tag {
             TAG_DELIVERY_COMPLETE => tags.delivery_complete_count = int32(&mut field, "delivery complete count")?,
-            TAG_FORK => tags.fork = ForkNumber(field.try_get_u64().map_err(|_| CodecError::Cut("fork"))?),
+            TAG_FORK => tags.fork = ForkNumber(field.try_get_u64().map_err(|_| CodecError::Truncated("fork"))?),
             TAG_WRITER => tags.writer = Writer::decode(field)?,
             _ => {}
         }

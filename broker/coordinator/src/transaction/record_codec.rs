@@ -144,7 +144,7 @@ fn put_tagged(to: &mut BytesMut, metadata: &Metadata) {
 
 /// The record with this key and value (`None`: a tombstone).
 pub(super) fn decode(mut key: &[u8], value: Option<&[u8]>) -> Result<Record, CodecError> {
-    let version = key.try_get_i16().map_err(|_| CodecError::Cut("key"))?;
+    let version = key.try_get_i16().map_err(|_| CodecError::Truncated("key"))?;
     if version == commits::KEY_VERSION {
         return CommitRecord::decode(key, value).map(Record::Commit);
     }
@@ -164,7 +164,7 @@ fn decode_value(mut from: &[u8]) -> Result<Metadata, CodecError> {
     let id = ProducerId(int64(&mut from, "producer id")?);
     let epoch = ProducerEpoch(int16(&mut from, "producer epoch")?);
     let timeout_ms = int32(&mut from, "timeout")?;
-    let number = from.try_get_i8().map_err(|_| CodecError::Cut("status"))?;
+    let number = from.try_get_i8().map_err(|_| CodecError::Truncated("status"))?;
     let unknown = CodecError::Length { what: "status", length: i64::from(number) };
     let state = State::from_number(number).ok_or(unknown)?;
     let partitions = if flexible { topics_flexible(&mut from)? } else { topics(&mut from)? };
@@ -231,5 +231,5 @@ fn read_tagged(from: &mut &[u8], metadata: &mut Metadata) -> Result<(), CodecErr
 }
 
 fn int16(from: &mut &[u8], what: &'static str) -> Result<i16, CodecError> {
-    from.try_get_i16().map_err(|_| CodecError::Cut(what))
+    from.try_get_i16().map_err(|_| CodecError::Truncated(what))
 }

@@ -1,4 +1,4 @@
-//! Cuts a request's topics into pieces that each take one short step, and joins the pieces' results.
+//! Splits a request's topics into pieces that each take one short step, and joins the pieces' results.
 //!
 //! A handler serves the pieces one after another, as if the client had sent them as separate requests.
 
@@ -51,10 +51,10 @@ pub struct Pieces<T: OfTopic> {
     only: Option<Vec<T>>,
     topics: vec::IntoIter<T>,
     /// The topic at which the previous piece ended.
-    cut: Option<Cut<T>>,
+    split: Option<SplitTopic<T>>,
 }
 
-struct Cut<T: OfTopic> {
+struct SplitTopic<T: OfTopic> {
     /// The topic without partitions.
     topic: T,
     partitions: vec::IntoIter<T::Partition>,
@@ -72,12 +72,12 @@ impl<T: OfTopic> Pieces<T> {
             size <= size_max
         });
         let only = is_short.then(|| std::mem::take(&mut topics));
-        Self { size_max: size_max.max(1), only, topics: topics.into_iter(), cut: None }
+        Self { size_max: size_max.max(1), only, topics: topics.into_iter(), split: None }
     }
 
     /// Whether pieces of a long list are left.
     pub fn is_long(&self) -> bool {
-        self.cut.is_some() || self.topics.len() > 0
+        self.split.is_some() || self.topics.len() > 0
     }
 
     /// Lets other tasks run before each piece of a long list.
@@ -90,24 +90,24 @@ impl<T: OfTopic> Pieces<T> {
         let mut piece = Vec::new();
         let mut room = self.size_max;
         while room > 0
-            && let Some(mut cut) = self.next_topic()
+            && let Some(mut split) = self.next_topic()
         {
-            let mut part = cut.topic.clone();
-            part.partitions().extend(cut.partitions.by_ref().take(room));
+            let mut part = split.topic.clone();
+            part.partitions().extend(split.partitions.by_ref().take(room));
             room = room.saturating_sub(size_of_topic(&mut part));
             piece.push(part);
-            if cut.partitions.len() > 0 {
-                self.cut = Some(cut);
+            if split.partitions.len() > 0 {
+                self.split = Some(split);
             }
         }
         Some(piece)
     }
 
-    fn next_topic(&mut self) -> Option<Cut<T>> {
-        self.cut.take().or_else(|| {
+    fn next_topic(&mut self) -> Option<SplitTopic<T>> {
+        self.split.take().or_else(|| {
             let mut topic = self.topics.next()?;
             let partitions = std::mem::take(topic.partitions()).into_iter();
-            Some(Cut { topic, partitions })
+            Some(SplitTopic { topic, partitions })
         })
     }
 }
@@ -116,7 +116,7 @@ fn size_of_topic(topic: &mut impl OfTopic) -> usize {
     1 + topic.name().len() / NAME_BYTES_PER_ITEM + topic.partitions().len()
 }
 
-/// Appends a piece's results to those of the earlier pieces. A topic that was cut becomes one again.
+/// Appends a piece's results to those of the earlier pieces. A topic that was split becomes one again.
 pub fn append<T: OfTopic>(all: &mut Vec<T>, piece: Vec<T>) {
     let Some(last) = all.last_mut() else {
         *all = piece;

@@ -1,4 +1,4 @@
-//! Counts the stored records that a cut reaches.
+//! Counts the stored records that a reduction reaches.
 //!
 //! The numbers are those of offsets, so they include transactions' markers and the gaps that compaction has left.
 
@@ -6,7 +6,7 @@ use thalweg_client::Brokers;
 use thalweg_client::consumer::Until;
 use thalweg_client::metadata::Topic;
 
-use super::retention::Cut;
+use super::retention::RetentionReduction;
 use crate::extents::Extents;
 use crate::sizes::Sizes;
 use crate::{Result, trim};
@@ -20,42 +20,48 @@ pub(super) enum Expiring {
     Uncountable,
 }
 
-/// Counts for each topic and its cut.
+/// Counts for each topic and its reduction.
 pub(super) async fn expiring(
     brokers: &mut impl Brokers,
-    cuts: &[(&Topic, &Cut)],
+    reductions: &[(&Topic, &RetentionReduction)],
     now_ms: i64,
 ) -> Vec<Result<Expiring>> {
-    let topics: Vec<&Topic> = cuts.iter().map(|(topic, _)| *topic).collect();
+    let topics: Vec<&Topic> = reductions.iter().map(|(topic, _)| *topic).collect();
     let mut extents = Extents::look_up(brokers, &topics).await;
 
     let mut times = Vec::new();
     let mut sized = Vec::new();
-    for &(topic, cut) in cuts {
+    for &(topic, reduction) in reductions {
         if !stored(topic, &extents).is_ok_and(|stored| stored.iter().any(|records| *records > 0)) {
             continue;
         }
-        times.extend(time_of(cut, now_ms).map(|unix_ms| (topic, unix_ms)));
-        if matches!(cut, Cut::Size { is_tiered: false, .. }) {
+        times.extend(time_of(reduction, now_ms).map(|unix_ms| (topic, unix_ms)));
+        if matches!(reduction, RetentionReduction::Size { is_tiered: false, .. }) {
             sized.push(topic);
         }
     }
     extents.look_up_times(brokers, &times).await;
     let sizes = Sizes::of_topics(brokers, &sized).await;
 
-    cuts.iter().map(|(topic, cut)| count(topic, cut, &extents, &sizes, now_ms)).collect()
+    reductions.iter().map(|(topic, reduction)| count(topic, reduction, &extents, &sizes, now_ms)).collect()
 }
 
-/// The time before which a cut reaches records.
-fn time_of(cut: &Cut, now_ms: i64) -> Option<i64> {
-    match *cut {
-        Cut::Age { limit_ms } => Some((now_ms + NEXT_CHECK_MS).saturating_sub_unsigned(limit_ms)),
-        Cut::CompactionLag { before_ms } => Some(now_ms.saturating_sub_unsigned(before_ms)),
+/// The time before which a reduction reaches records.
+fn time_of(reduction: &RetentionReduction, now_ms: i64) -> Option<i64> {
+    match *reduction {
+        RetentionReduction::Age { limit_ms } => Some((now_ms + NEXT_CHECK_MS).saturating_sub_unsigned(limit_ms)),
+        RetentionReduction::CompactionLag { before_ms } => Some(now_ms.saturating_sub_unsigned(before_ms)),
         _ => None,
     }
 }
 
-fn count(topic: &Topic, cut: &Cut, extents: &Extents, sizes: &Result<Sizes>, now_ms: i64) -> Result<Expiring> {
+fn count(
+    topic: &Topic,
+    reduction: &RetentionReduction,
+    extents: &Extents,
+    sizes: &Result<Sizes>,
+    now_ms: i64,
+) -> Result<Expiring> {
     let stored = stored(topic, extents)?;
     let total: u64 = stored.iter().sum();
     if total == 0 {
@@ -63,29 +69,29 @@ fn count(topic: &Topic, cut: &Cut, extents: &Extents, sizes: &Result<Sizes>, now
     }
 
     let older = || -> Result<u64> {
-        let until = Until { unix_ms: time_of(cut, now_ms), ..Until::default() };
+        let until = Until { unix_ms: time_of(reduction, now_ms), ..Until::default() };
         Ok(records(topic, extents, until)?.iter().sum())
     };
-    match *cut {
-        Cut::Age { .. } => Ok(Expiring::Records(older()?)),
-        Cut::Size { limit_bytes, is_tiered: false } => {
+    match *reduction {
+        RetentionReduction::Age { .. } => Ok(Expiring::Records(older()?)),
+        RetentionReduction::Size { limit_bytes, is_tiered: false } => {
             Ok(beyond_size(topic, &stored, sizes.as_ref().map_err(Clone::clone)?, limit_bytes))
         }
-        Cut::CompactionLag { .. } if older()? >= total => Ok(Expiring::Records(0)),
+        RetentionReduction::CompactionLag { .. } if older()? >= total => Ok(Expiring::Records(0)),
         // A drive's sizes lack the remote segments, and only a scan finds the repeated keys and the tombstones.
-        Cut::Size { is_tiered: true, .. }
-        | Cut::Compaction
-        | Cut::CompactionLag { .. }
-        | Cut::Tombstones
-        | Cut::RemoteRecords
-        | Cut::Unknown(_) => Ok(Expiring::Uncountable),
+        RetentionReduction::Size { is_tiered: true, .. }
+        | RetentionReduction::Compaction
+        | RetentionReduction::CompactionLag { .. }
+        | RetentionReduction::Tombstones
+        | RetentionReduction::RemoteRecords
+        | RetentionReduction::Unknown(_) => Ok(Expiring::Uncountable),
     }
 }
 
 /// The number of records before a point, for each partition in the topic's order.
 fn records(topic: &Topic, extents: &Extents, until: Until) -> Result<Vec<u64>> {
-    let cuts = trim::cuts(topic, extents, until)?;
-    Ok(cuts.iter().map(|cut| cut.after.abs_diff(cut.before)).collect())
+    let trims = trim::trims(topic, extents, until)?;
+    Ok(trims.iter().map(|trim| trim.after.abs_diff(trim.before)).collect())
 }
 
 fn stored(topic: &Topic, extents: &Extents) -> Result<Vec<u64>> {

@@ -18,7 +18,7 @@ use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResourc
 
 use self::count::Expiring;
 use self::retention::Setting;
-pub use self::retention::{Cut, Retention};
+pub use self::retention::{Retention, RetentionReduction};
 use crate::Result;
 use crate::lists::{Limits, Pieces};
 
@@ -58,7 +58,7 @@ struct Shrinking<'a> {
     name: &'a str,
     /// `None` if its lookup has failed.
     topic: Option<&'a Topic>,
-    cuts: Vec<Cut>,
+    reductions: Vec<RetentionReduction>,
 }
 
 /// The losses by changes of topics' own settings.
@@ -71,12 +71,14 @@ pub async fn of_topics(brokers: &mut impl Brokers, changes: &[(&str, &[Change])]
 
     let mut shrinking = Vec::new();
     for ((name, own), settings) in changes.into_iter().zip(described) {
-        let (topic, cuts) = match (topics.get(name), settings) {
-            (Ok(topic), Ok(settings)) => (Some(topic), Retention::cuts(&settings, retention::SET_ON_TOPIC, own)),
-            (Ok(topic), Err(error)) if error.code().is_some() => (Some(topic), vec![Cut::Unknown(error.to_string())]),
-            (Ok(_), Err(error)) | (Err(error), _) => (None, vec![Cut::Unknown(error.to_string())]),
+        let (topic, reductions) = match (topics.get(name), settings) {
+            (Ok(topic), Ok(settings)) => (Some(topic), Retention::reductions(&settings, retention::SET_ON_TOPIC, own)),
+            (Ok(topic), Err(error)) if error.code().is_some() => {
+                (Some(topic), vec![RetentionReduction::Unknown(error.to_string())])
+            }
+            (Ok(_), Err(error)) | (Err(error), _) => (None, vec![RetentionReduction::Unknown(error.to_string())]),
         };
-        shrinking.push(Shrinking { name, topic, cuts });
+        shrinking.push(Shrinking { name, topic, reductions });
     }
     losses_of(brokers, &shrinking, now_ms).await
 }
@@ -92,8 +94,8 @@ pub async fn of_defaults(brokers: &mut impl Brokers, nodes: Nodes, changes: &[Ch
     };
     let forecast = of_all_topics(brokers, to, source, changes, now_ms).await;
     forecast.unwrap_or_else(|error| {
-        let cut = Cut::Unknown(error.to_string());
-        [Loss::new(LossKind::ExpiredRecords, "all topics", cut.to_string())].into_iter().collect()
+        let reduction = RetentionReduction::Unknown(error.to_string());
+        [Loss::new(LossKind::ExpiredRecords, "all topics", reduction.to_string())].into_iter().collect()
     })
 }
 
@@ -115,13 +117,13 @@ async fn of_all_topics(
         let names: Vec<&str> = some.iter().map(|topic| topic.name.as_str()).collect();
         let described = describe(brokers, to, &names).await;
         for (topic, settings) in some.iter().zip(described) {
-            let cuts = match settings {
-                Ok(settings) => Retention::cuts(&settings, source, changes),
-                Err(error) if error.code().is_some() => vec![Cut::Unknown(error.to_string())],
+            let reductions = match settings {
+                Ok(settings) => Retention::reductions(&settings, source, changes),
+                Err(error) if error.code().is_some() => vec![RetentionReduction::Unknown(error.to_string())],
                 Err(error) => return Err(error.into()),
             };
-            if !cuts.is_empty() {
-                shrinking.push(Shrinking { name: &topic.name, topic: Some(topic), cuts });
+            if !reductions.is_empty() {
+                shrinking.push(Shrinking { name: &topic.name, topic: Some(topic), reductions });
             }
         }
     }
@@ -139,20 +141,22 @@ async fn of_all_topics(
 async fn losses_of(brokers: &mut impl Brokers, all: &[Shrinking<'_>], now_ms: i64) -> Losses {
     let mut countable = Vec::new();
     for shrinking in all {
-        countable.extend(shrinking.cuts.iter().filter_map(|cut| Some((shrinking.topic?, cut))));
+        countable.extend(shrinking.reductions.iter().filter_map(|reduction| Some((shrinking.topic?, reduction))));
     }
     let mut counts = count::expiring(brokers, &countable, now_ms).await.into_iter();
 
     let mut losses = Losses::default();
-    for Shrinking { name, topic, cuts } in all {
-        for cut in cuts {
+    for Shrinking { name, topic, reductions } in all {
+        for reduction in reductions {
             let loss = |detail: String| Loss::new(LossKind::ExpiredRecords, format!("topic {name}"), detail);
             let counted = if topic.is_some() { counts.next() } else { None };
             match counted {
                 Some(Ok(Expiring::Records(0))) => {}
-                Some(Ok(Expiring::Records(records))) => losses.push(loss(cut.to_string()).of_records(records)),
-                Some(Ok(Expiring::Uncountable)) | None => losses.push(loss(cut.to_string())),
-                Some(Err(error)) => losses.push(loss(format!("{cut}, and the records cannot be counted: {error}"))),
+                Some(Ok(Expiring::Records(records))) => losses.push(loss(reduction.to_string()).of_records(records)),
+                Some(Ok(Expiring::Uncountable)) | None => losses.push(loss(reduction.to_string())),
+                Some(Err(error)) => {
+                    losses.push(loss(format!("{reduction}, and the records cannot be counted: {error}")))
+                }
             }
         }
     }

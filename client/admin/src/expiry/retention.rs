@@ -45,7 +45,7 @@ pub(super) fn is_node_key(name: &str) -> bool {
 
 /// One way in which a topic will keep less.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Cut {
+pub enum RetentionReduction {
     Age {
         limit_ms: u64,
     },
@@ -63,7 +63,7 @@ pub enum Cut {
     Unknown(String),
 }
 
-impl fmt::Display for Cut {
+impl fmt::Display for RetentionReduction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Age { limit_ms } => write!(f, "records older than retention.ms={limit_ms} will be deleted"),
@@ -103,12 +103,14 @@ struct Changed<'a> {
 
 impl Retention {
     /// `settings` must have their synonyms.
-    pub(super) fn cuts(settings: &[Setting], source: i8, changes: &[Change]) -> Vec<Cut> {
+    pub(super) fn reductions(settings: &[Setting], source: i8, changes: &[Change]) -> Vec<RetentionReduction> {
         let before = Self::read(&Changed { settings, source, changes: &[] });
         let after = Self::read(&Changed { settings, source, changes });
         match (before, after) {
-            (Ok(before), Ok(after)) => before.cuts_to(&after),
-            (Err(key), _) | (_, Err(key)) => vec![Cut::Unknown(format!("{} has no known value", key.of_topic))],
+            (Ok(before), Ok(after)) => before.reductions_to(&after),
+            (Err(key), _) | (_, Err(key)) => {
+                vec![RetentionReduction::Unknown(format!("{} has no known value", key.of_topic))]
+            }
         }
     }
 
@@ -132,37 +134,37 @@ impl Retention {
     }
 
     /// A limit that falls during a pause counts too, because the pause will end.
-    pub fn cuts_to(&self, after: &Self) -> Vec<Cut> {
+    pub fn reductions_to(&self, after: &Self) -> Vec<RetentionReduction> {
         let resumes = self.is_paused && !after.is_paused;
         let falls = |before: Option<u64>, limit: u64| resumes || before.is_none_or(|before| limit < before);
 
-        let mut cuts = Vec::new();
+        let mut reductions = Vec::new();
         if let Some(limit_ms) = after.age_ms
             && falls(self.age_ms, limit_ms)
         {
-            cuts.push(Cut::Age { limit_ms });
+            reductions.push(RetentionReduction::Age { limit_ms });
         }
         if let Some(limit_bytes) = after.size_bytes
             && falls(self.size_bytes, limit_bytes)
         {
-            cuts.push(Cut::Size { limit_bytes, is_tiered: after.is_tiered });
+            reductions.push(RetentionReduction::Size { limit_bytes, is_tiered: after.is_tiered });
         }
         if self.is_tiered && !after.is_tiered {
-            cuts.push(Cut::RemoteRecords);
+            reductions.push(RetentionReduction::RemoteRecords);
         }
 
         if after.is_compacted && !self.is_compacted {
-            cuts.push(Cut::Compaction);
+            reductions.push(RetentionReduction::Compaction);
         }
         if after.is_compacted && self.is_compacted {
             if after.compaction_lag_ms < self.compaction_lag_ms {
-                cuts.push(Cut::CompactionLag { before_ms: self.compaction_lag_ms });
+                reductions.push(RetentionReduction::CompactionLag { before_ms: self.compaction_lag_ms });
             }
             if after.tombstone_age_ms < self.tombstone_age_ms {
-                cuts.push(Cut::Tombstones);
+                reductions.push(RetentionReduction::Tombstones);
             }
         }
-        cuts
+        reductions
     }
 }
 
@@ -243,47 +245,47 @@ mod tests {
     }
 
     #[test]
-    fn only_a_change_that_keeps_less_is_a_cut() {
-        let week = || Some(Cut::Age { limit_ms: WEEK_MS });
+    fn only_a_change_that_keeps_less_is_a_reduction() {
+        let week = || Some(RetentionReduction::Age { limit_ms: WEEK_MS });
         for (own, changed, expected) in [
-            ("", "retention.ms=5", Some(Cut::Age { limit_ms: 5 })),
+            ("", "retention.ms=5", Some(RetentionReduction::Age { limit_ms: 5 })),
             ("", "retention.ms=-1", None),
             ("", "retention.ms", None),
             ("retention.ms=5", "retention.ms", None),
             ("retention.ms=-1", "retention.ms", week()),
-            ("", "retention.bytes=7", Some(Cut::Size { limit_bytes: 7, is_tiered: false })),
+            ("", "retention.bytes=7", Some(RetentionReduction::Size { limit_bytes: 7, is_tiered: false })),
             ("retention.bytes=7", "retention.bytes=8", None),
-            ("", "cleanup.policy=delete, compact", Some(Cut::Compaction)),
+            ("", "cleanup.policy=delete, compact", Some(RetentionReduction::Compaction)),
             ("cleanup.policy=compact", "cleanup.policy", week()),
             ("cleanup.policy=compact", "retention.ms=5", None),
-            ("cleanup.policy=compact", "delete.retention.ms=1", Some(Cut::Tombstones)),
+            ("cleanup.policy=compact", "delete.retention.ms=1", Some(RetentionReduction::Tombstones)),
             ("", "delete.retention.ms=1", None),
             (
                 "cleanup.policy=compact min.compaction.lag.ms=9",
                 "min.compaction.lag.ms",
-                Some(Cut::CompactionLag { before_ms: 9 }),
+                Some(RetentionReduction::CompactionLag { before_ms: 9 }),
             ),
-            ("remote.storage.enable=true", "remote.storage.enable", Some(Cut::RemoteRecords)),
+            ("remote.storage.enable=true", "remote.storage.enable", Some(RetentionReduction::RemoteRecords)),
             ("remote.storage.enable=true", "local.retention.ms=1", None),
             ("thalweg.retention.paused=true", "thalweg.retention.paused", week()),
         ] {
-            let cuts = Retention::cuts(&describe(own), SET_ON_TOPIC, &[change(changed)]);
-            assert_eq!(cuts, Vec::from_iter(expected), "{own}: {changed}");
+            let reductions = Retention::reductions(&describe(own), SET_ON_TOPIC, &[change(changed)]);
+            assert_eq!(reductions, Vec::from_iter(expected), "{own}: {changed}");
         }
     }
 
     #[test]
     fn a_default_reaches_only_the_topics_that_inherit_it() {
-        let cuts = |own| Retention::cuts(&describe(own), SET_ON_ALL_NODES, &[change("log.retention.ms=5")]);
-        assert_eq!(cuts(""), [Cut::Age { limit_ms: 5 }]);
-        assert_eq!(cuts("retention.ms=-1"), []);
+        let reductions = |own| Retention::reductions(&describe(own), SET_ON_ALL_NODES, &[change("log.retention.ms=5")]);
+        assert_eq!(reductions(""), [RetentionReduction::Age { limit_ms: 5 }]);
+        assert_eq!(reductions("retention.ms=-1"), []);
     }
 
     #[test]
     fn a_reset_to_a_hidden_default_is_unknown() {
         let mut settings = describe("retention.ms=-1");
         settings.iter_mut().for_each(|setting| setting.synonyms.clear());
-        let cuts = Retention::cuts(&settings, SET_ON_TOPIC, &[change("retention.ms")]);
-        assert_eq!(cuts, [Cut::Unknown("retention.ms has no known value".to_owned())]);
+        let reductions = Retention::reductions(&settings, SET_ON_TOPIC, &[change("retention.ms")]);
+        assert_eq!(reductions, [RetentionReduction::Unknown("retention.ms has no known value".to_owned())]);
     }
 }

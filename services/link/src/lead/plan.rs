@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_admin::expiry::{Cut, Retention};
+use thalweg_admin::expiry::{Retention, RetentionReduction};
 use thalweg_client::metadata;
 use thalweg_messages::link::LeftBehind;
 use thalweg_messages::topics::RETENTION_PAUSED;
@@ -203,32 +203,32 @@ pub(crate) fn retention(config: &TopicConfig) -> Retention {
 /// Takes out of the source's `settings` those changes that would make the mirror keep less.
 pub(crate) fn keep_retention(config: &Config, topic: &Topic, mirror: &Mirror, settings: &mut BTreeMap<String, String>) {
     let (own, source) = (config.topic_config(&topic.configs), config.topic_config(settings));
-    let cuts = retention(&own).cuts_to(&retention(&source));
+    let reductions = retention(&own).reductions_to(&retention(&source));
     let pause = (!source.retention_paused).then_some(RETENTION_PAUSED);
 
     // A value that the link has written before changes nothing.
     let written = mirror.settings.as_ref().unwrap_or(&topic.configs);
-    for key in cuts.iter().filter_map(setting_of).chain(pause) {
+    for key in reductions.iter().filter_map(setting_of).chain(pause) {
         settings.remove(key);
         settings.extend(written.get(key).map(|value| (key.to_owned(), value.clone())));
     }
 
     // One of the two policies has no limits, so any limit would delete records that it keeps.
     let is_new_policy = config.topic_config(written).cleanup_policy != source.cleanup_policy;
-    if is_new_policy && own.cleanup_policy.delete != source.cleanup_policy.delete && !cuts.is_empty() {
+    if is_new_policy && own.cleanup_policy.delete != source.cleanup_policy.delete && !reductions.is_empty() {
         settings.extend([RETENTION_BYTES, RETENTION_MS].map(|key| (key.to_owned(), NO_LIMIT.to_owned())));
     }
 }
 
-/// The copied setting that causes the cut.
-const fn setting_of(cut: &Cut) -> Option<&'static str> {
-    match cut {
-        Cut::Age { .. } => Some(RETENTION_MS),
-        Cut::Size { .. } => Some(RETENTION_BYTES),
-        Cut::Compaction => Some(CLEANUP_POLICY),
-        Cut::CompactionLag { .. } => Some("min.compaction.lag.ms"),
-        Cut::Tombstones => Some("delete.retention.ms"),
-        Cut::RemoteRecords | Cut::Unknown(_) => None,
+/// The copied setting that causes the reduction.
+const fn setting_of(reduction: &RetentionReduction) -> Option<&'static str> {
+    match reduction {
+        RetentionReduction::Age { .. } => Some(RETENTION_MS),
+        RetentionReduction::Size { .. } => Some(RETENTION_BYTES),
+        RetentionReduction::Compaction => Some(CLEANUP_POLICY),
+        RetentionReduction::CompactionLag { .. } => Some("min.compaction.lag.ms"),
+        RetentionReduction::Tombstones => Some("delete.retention.ms"),
+        RetentionReduction::RemoteRecords | RetentionReduction::Unknown(_) => None,
     }
 }
 

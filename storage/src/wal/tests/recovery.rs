@@ -11,7 +11,7 @@ fn every_row_of_the_table() {
             let expected = match (here, later) {
                 (H::Expected, L::Silent | L::Durable) => D::Accept,
                 (H::Expected | H::Nothing | H::Stale | H::Ahead, L::Continues) => D::NextFile,
-                (H::Nothing | H::Stale | H::Ahead, L::Silent) => D::Cut,
+                (H::Nothing | H::Stale | H::Ahead, L::Silent) => D::Truncate,
                 (H::Nothing | H::Stale | H::Ahead, L::Durable) => D::Corrupt,
                 (H::Behind | H::Foreign, _) | (_, L::Overlaps) => D::Corrupt,
             };

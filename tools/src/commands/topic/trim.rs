@@ -3,7 +3,7 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::scope::{self, Scope};
-use thalweg_admin::trim::{self, Cut};
+use thalweg_admin::trim::{self, PartitionTrim};
 use thalweg_client::consumer::Until;
 
 use crate::cli::Global;
@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
 struct Trimmed {
     topic: String,
     dry_run: bool,
-    partitions: Vec<Cut>,
+    partitions: Vec<PartitionTrim>,
 }
 
 pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -50,8 +50,8 @@ fn text_of(trimmed: &Trimmed) -> String {
     trimmed
         .partitions
         .iter()
-        .for_each(|cut| table.row([cut.partition.into(), cut.before, cut.after].map(|it| it.to_string())));
-    let offsets = count(trimmed.partitions.iter().map(|cut| cut.after.abs_diff(cut.before)).sum(), "offset");
+        .for_each(|trim| table.row([trim.partition.into(), trim.before, trim.after].map(|it| it.to_string())));
+    let offsets = count(trimmed.partitions.iter().map(|trim| trim.after.abs_diff(trim.before)).sum(), "offset");
     format!(
         "{}{} {offsets} of {}",
         table.render(),

@@ -59,7 +59,7 @@ pub(in crate::controller) enum SnapshotError {
     #[error("the cluster is at level {0}, but this release supports levels {ours}: install a newer one", ours = KnownLevels::OURS)]
     Level(ClusterLevel),
     #[error("it is truncated")]
-    Cut,
+    Truncated,
     #[error("a batch at {found} follows one that ends at {expected}")]
     Order { expected: KafkaOffset, found: KafkaOffset },
     #[error("the leader epochs of its batches do not match its header")]
@@ -131,10 +131,10 @@ fn read_records(bytes: &[u8], take: &mut dyn FnMut(ImageRecord)) -> Result<LogPo
         }
     }
 
-    let (Some(point), Some(last)) = (head, last) else { return Err(SnapshotError::Cut) };
-    let end = serde_json::from_slice::<End>(&last).map_err(|_| SnapshotError::Cut)?;
+    let (Some(point), Some(last)) = (head, last) else { return Err(SnapshotError::Truncated) };
+    let end = serde_json::from_slice::<End>(&last).map_err(|_| SnapshotError::Truncated)?;
     if end.records != count || !views.rest().is_empty() {
-        return Err(SnapshotError::Cut);
+        return Err(SnapshotError::Truncated);
     }
     // The batch checksum does not cover the leader epoch.
     if !epochs.iter().eq([&point.term.leader_epoch()]) {

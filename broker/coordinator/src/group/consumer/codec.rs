@@ -38,7 +38,7 @@ pub(crate) fn encode(group: &str, record: &ConsumerRecord) -> Result<(Bytes, Opt
         ConsumerRecord::Target(id, value) => (key(TARGET_KEY, Some(id))?, value.as_deref().map(encode_target)),
         ConsumerRecord::Current(id, value) => (key(CURRENT_KEY, Some(id))?, value.as_ref().map(encode_current)),
         ConsumerRecord::Regex(regex, value) => (key(REGEX_KEY, Some(regex))?, value.as_deref().map(encode_regex)),
-        ConsumerRecord::Kept(..) => return Err(CodecError::Cut("kind of record")),
+        ConsumerRecord::Kept(..) => return Err(CodecError::Truncated("kind of record")),
     })
 }
 
@@ -206,7 +206,7 @@ pub(crate) type Decode<T> = fn(&mut &[u8]) -> Result<T, CodecError>;
 
 pub(crate) fn decoded<T>(value: Option<&[u8]>, decode: Decode<T>) -> Result<Option<T>, CodecError> {
     let Some(mut from) = value else { return Ok(None) };
-    let version = from.try_get_i16().map_err(|_| CodecError::Cut("version"))?;
+    let version = from.try_get_i16().map_err(|_| CodecError::Truncated("version"))?;
     if version != VALUE_VERSION {
         return Err(CodecError::Version(version));
     }
@@ -319,7 +319,7 @@ fn decode_regex(from: &mut &[u8]) -> Result<ResolvedRegex, CodecError> {
 
 pub(crate) fn topic_id(from: &mut &[u8]) -> Result<Uuid, CodecError> {
     let bytes = take(from, "topic id", 16)?;
-    Uuid::from_slice(bytes).map_err(|_| CodecError::Cut("topic id"))
+    Uuid::from_slice(bytes).map_err(|_| CodecError::Truncated("topic id"))
 }
 
 pub(crate) fn int32s(from: &mut &[u8]) -> Result<Vec<i32>, CodecError> {

@@ -24,5 +24,5 @@ pub(crate) fn compact_bytes(from: &mut &[u8], what: &'static str) -> Result<Byte
 }
 
 pub(crate) fn int8(from: &mut &[u8], what: &'static str) -> Result<i8, CodecError> {
-    from.try_get_i8().map_err(|_| CodecError::Cut(what))
+    from.try_get_i8().map_err(|_| CodecError::Truncated(what))
 }

@@ -35,7 +35,7 @@ pub(crate) fn encode(group: &str, record: &ConsumerRecord) -> Result<(Bytes, Opt
         ConsumerRecord::Current(id, value) => (key(CURRENT_KEY, Some(id))?, value.as_ref().map(encode_current)),
         ConsumerRecord::Kept(value) => (key(KEPT_KEY, None)?, value.as_deref().map(encode_kept)),
         // Share groups subscribe by topic name only.
-        ConsumerRecord::Regex(..) => return Err(CodecError::Cut("kind of record")),
+        ConsumerRecord::Regex(..) => return Err(CodecError::Truncated("kind of record")),
     })
 }
 

@@ -84,7 +84,7 @@ fn endpoint(from: &mut &[u8]) -> Result<Option<(StrBytes, u16)>, CodecError> {
         return Ok(None);
     }
     let host = compact(from, "host")?;
-    let port = from.try_get_u16().map_err(|_| CodecError::Cut("port"))?;
+    let port = from.try_get_u16().map_err(|_| CodecError::Truncated("port"))?;
     end(from)?;
     Ok(Some((host, port)))
 }
@@ -120,8 +120,9 @@ fn texts(from: &mut &[u8]) -> Result<Vec<StrBytes>, CodecError> {
 }
 
 fn copartition_group(from: &mut &[u8]) -> Result<CopartitionGroup, CodecError> {
-    let indexes =
-        |from: &mut &[u8]| array(from, "indexes", |from| from.try_get_i16().map_err(|_| CodecError::Cut("index")));
+    let indexes = |from: &mut &[u8]| {
+        array(from, "indexes", |from| from.try_get_i16().map_err(|_| CodecError::Truncated("index")))
+    };
     let group = CopartitionGroup {
         source_topics: indexes(from)?,
         source_topic_regex: indexes(from)?,
@@ -135,7 +136,7 @@ fn topic(from: &mut &[u8]) -> Result<InternalTopic, CodecError> {
     let decoded = InternalTopic {
         name: compact(from, "topic")?,
         partitions: int32(from, "partitions")?,
-        replication_factor: from.try_get_i16().map_err(|_| CodecError::Cut("replication factor"))?,
+        replication_factor: from.try_get_i16().map_err(|_| CodecError::Truncated("replication factor"))?,
         configs: array(from, "configs", pair)?,
     };
     end(from)?;

@@ -52,12 +52,12 @@ impl CommitRecord {
         let producer = int64(&mut key, "producer id")?;
         let Some(mut value) = value else { return Ok(Self::Remove { id, producer: ProducerId(producer) }) };
 
-        let version = value.try_get_i16().map_err(|_| CodecError::Cut("version"))?;
+        let version = value.try_get_i16().map_err(|_| CodecError::Truncated("version"))?;
         if version != VALUE_VERSION {
             return Err(CodecError::Version(version));
         }
-        let epoch = value.try_get_i16().map_err(|_| CodecError::Cut("producer epoch"))?;
-        let is_committed = value.try_get_u8().map_err(|_| CodecError::Cut("outcome"))? == 1;
+        let epoch = value.try_get_i16().map_err(|_| CodecError::Truncated("producer epoch"))?;
+        let is_committed = value.try_get_u8().map_err(|_| CodecError::Truncated("outcome"))? == 1;
         let outcome = if is_committed { CommitOutcome::Committed } else { CommitOutcome::Withdrawn };
 
         let count = int32(&mut value, "topics")?;

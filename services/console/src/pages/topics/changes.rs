@@ -164,20 +164,20 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
         let named = if partitions.is_empty() { name.to_owned() } else { format!("{name}:{}", partitions.join(",")) };
         let mut client = visit.client();
         let found = scope::parse(&named).map_err(Problem::invalid)?.look_up(&mut client).await?;
-        let mut cuts = trim::plan(&mut client, &found, until).await?;
-        visit.review.depends_on(&(found.id, cuts.iter().map(|cut| cut.partition).collect::<Vec<_>>()));
+        let mut trims = trim::plan(&mut client, &found, until).await?;
+        visit.review.depends_on(&(found.id, trims.iter().map(|trim| trim.partition).collect::<Vec<_>>()));
         // Retention may move the starts meanwhile. The trim then only deletes less.
-        visit.review.hold(cuts.iter_mut().flat_map(|cut| [&mut cut.before, &mut cut.after]).collect());
+        visit.review.hold(trims.iter_mut().flat_map(|trim| [&mut trim.before, &mut trim.after]).collect());
 
-        let offsets = count(cuts.iter().map(|cut| i128::from(cut.after - cut.before)).sum::<i128>(), "offset");
-        let table = Table::new("First offsets", &cuts)
-            .text("Partition", |cut| Cell::id(Some(cut.partition)))
-            .number("Now", |cut| Cell::id(Some(cut.before)))
-            .number("Afterwards", |cut| Cell::id(Some(cut.after)))
+        let offsets = count(trims.iter().map(|trim| i128::from(trim.after - trim.before)).sum::<i128>(), "offset");
+        let table = Table::new("First offsets", &trims)
+            .text("Partition", |trim| Cell::id(Some(trim.partition)))
+            .number("Now", |trim| Cell::id(Some(trim.before)))
+            .number("Afterwards", |trim| Cell::id(Some(trim.after)))
             .top(100)
             .html(visit);
         let done = Done::new(format!("Deleted {offsets} of `{name}`."));
-        let apply = async move { Ok(trim::delete(&mut client, &found, &cuts, TIMEOUT_MS).await.map(|()| done)?) };
+        let apply = async move { Ok(trim::delete(&mut client, &found, &trims, TIMEOUT_MS).await.map(|()| done)?) };
         Ok(Plan::new(Command::new("topic trim").operand(named).option("--before", [before]), apply)
             .effect(format!("The records at {offsets} of `{name}` are deleted for good."))
             .effects(until.unix_ms.map(|unix_ms| format!("Those from {} UTC on stay.", format::time(unix_ms))))

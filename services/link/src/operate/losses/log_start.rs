@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use thalweg_admin::expiry::Cut;
+use thalweg_admin::expiry::RetentionReduction;
 use thalweg_client::offsets::Moment;
 use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_model::metadata::Link;
@@ -83,7 +83,12 @@ fn of_compaction(site: &impl Site, seen: &Seen<'_>, described: &Described) -> Op
     let source = described.get(seen.source_name)?.as_ref()?;
     let own = plan::retention(&site.settings().topic_config(&seen.topic.configs_with_marks()));
 
-    let is_compaction = |cut: &Cut| matches!(cut, Cut::Compaction | Cut::CompactionLag { .. } | Cut::Tombstones);
-    let cut = own.cuts_to(source).into_iter().find(is_compaction)?;
-    Some(of_topic(LossKind::RemovedRecords, &seen.status.name, format!("as at the source, {cut}")))
+    let is_compaction = |reduction: &RetentionReduction| {
+        matches!(
+            reduction,
+            RetentionReduction::Compaction | RetentionReduction::CompactionLag { .. } | RetentionReduction::Tombstones
+        )
+    };
+    let reduction = own.reductions_to(source).into_iter().find(is_compaction)?;
+    Some(of_topic(LossKind::RemovedRecords, &seen.status.name, format!("as at the source, {reduction}")))
 }

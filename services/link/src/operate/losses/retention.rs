@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use thalweg_admin::expiry::{Cut, Retention};
+use thalweg_admin::expiry::{Retention, RetentionReduction};
 use thalweg_client::offsets::Moment;
 use thalweg_messages::loss::{Loss, LossKind};
 use thalweg_model::config::Overrides;
@@ -74,9 +74,9 @@ pub(in crate::operate) async fn of_mirror(site: &impl Site, seen: &Seen<'_>, des
         return None;
     }
 
-    for cut in source.cuts_to(&own) {
-        match cut {
-            Cut::Age { limit_ms } => {
+    for reduction in source.reductions_to(&own) {
+        match reduction {
+            RetentionReduction::Age { limit_ms } => {
                 let kept_from = first_kept(site, name, limit_ms).await.ok();
                 match kept_from.and_then(|kept_from| count_expired(&stored, &kept_from)) {
                     Some(0) => {}
@@ -85,9 +85,13 @@ pub(in crate::operate) async fn of_mirror(site: &impl Site, seen: &Seen<'_>, des
                 }
             }
             // A link does not know the sizes of partitions.
-            Cut::Size { limit_bytes, .. } => return Some(loss("retention.bytes", limit_bytes)),
-            Cut::Compaction | Cut::CompactionLag { .. } | Cut::Tombstones | Cut::RemoteRecords | Cut::Unknown(_) => {
-                return Some(of_topic(LossKind::ExpiredRecords, name, format!("unlike at the source, {cut}")));
+            RetentionReduction::Size { limit_bytes, .. } => return Some(loss("retention.bytes", limit_bytes)),
+            RetentionReduction::Compaction
+            | RetentionReduction::CompactionLag { .. }
+            | RetentionReduction::Tombstones
+            | RetentionReduction::RemoteRecords
+            | RetentionReduction::Unknown(_) => {
+                return Some(of_topic(LossKind::ExpiredRecords, name, format!("unlike at the source, {reduction}")));
             }
         }
     }
@@ -116,7 +120,9 @@ pub(in crate::operate) async fn of_follower(
         let name = link.source_name(&local.name);
         let described = describe(site, source, link, &[name]).await.unwrap_or_default();
         let theirs = described.get(name).copied().flatten();
-        let expires_sooner = |theirs: &Retention| own.cuts_to(theirs).iter().any(|cut| matches!(cut, Cut::Age { .. }));
+        let expires_sooner = |theirs: &Retention| {
+            own.reductions_to(theirs).iter().any(|reduction| matches!(reduction, RetentionReduction::Age { .. }))
+        };
         if theirs.is_some_and(|theirs| theirs.size_bytes == own.size_bytes && !expires_sooner(&theirs)) {
             return None;
         }

@@ -116,7 +116,7 @@ fn segment(file: &DataFile, arguments: &Arguments, out: &mut Out) -> Result<usiz
                 continue;
             }
             Next::End => break,
-            Next::Cut { bytes } => format!("the file ends inside a batch, {bytes} B long so far"),
+            Next::Truncated { bytes } => format!("the file ends inside a batch, {bytes} B long so far"),
             Next::Zeros { bytes } => format!("{bytes} B of zeros until the end"),
             Next::Damaged(error) => {
                 damaged += 1;

@@ -36,7 +36,7 @@ pub(super) enum Next {
     /// The file ends where a batch ends.
     End,
     /// The file ends inside a batch.
-    Cut {
+    Truncated {
         bytes: u64,
     },
     /// Nothing but zeros until the end, as in blocks that were reserved and not yet written.
@@ -84,9 +84,9 @@ impl Reader {
         }
         let header = match BatchHeader::parse(&bytes) {
             Ok(header) => header,
-            Err(RecordError::Truncated { .. }) => return Ok(Next::Cut { bytes: left }),
+            Err(RecordError::Truncated { .. }) => return Ok(Next::Truncated { bytes: left }),
             Err(_) if self.position + BatchHeader::LEN as u64 > self.written_bytes => {
-                return Ok(Next::Cut { bytes: left });
+                return Ok(Next::Truncated { bytes: left });
             }
             Err(error) => return Ok(Next::Damaged(error)),
         };
@@ -94,7 +94,7 @@ impl Reader {
         self.fill(&mut bytes, size_bytes - BatchHeader::LEN as u64)?;
         let may_be_unfinished = (bytes.len() as u64) < size_bytes || self.position + size_bytes > self.written_bytes;
         if may_be_unfinished && let Err(error) = check_first(&bytes) {
-            return Ok(if hides_batch(&bytes) { Next::Damaged(error) } else { Next::Cut { bytes: left } });
+            return Ok(if hides_batch(&bytes) { Next::Damaged(error) } else { Next::Truncated { bytes: left } });
         }
         let position = self.position;
         self.position += size_bytes;

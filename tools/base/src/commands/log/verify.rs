@@ -109,7 +109,7 @@ impl Segment<'_> {
                     continue;
                 }
                 Next::End => {}
-                Next::Cut { bytes } => self.unfinished(position, format!("{bytes} B of a truncated batch")),
+                Next::Truncated { bytes } => self.unfinished(position, format!("{bytes} B of a truncated batch")),
                 Next::Zeros { bytes } => self.unfinished(position, format!("{bytes} B of zeros at the end")),
                 Next::Damaged(error) => self.problem(position, error.to_string()),
             }

@@ -10,7 +10,7 @@ use super::super::member::Partitions;
 use super::{Spec, Subscriber};
 
 /// The unassigned remainder of a topic.
-struct Cut {
+struct TopicRemainder {
     partitions: i32,
     subscribers: i32,
     /// How many subscribers still get one more than the others.
@@ -18,7 +18,7 @@ struct Cut {
     next: i32,
 }
 
-impl Cut {
+impl TopicRemainder {
     fn take(&mut self) -> std::ops::Range<i32> {
         let quota = self.partitions / self.subscribers + i32::from(self.extra > 0);
         self.extra -= 1;
@@ -29,12 +29,13 @@ impl Cut {
 }
 
 pub(super) fn assign(spec: &Spec) -> Vec<Partitions> {
-    let mut cuts: BTreeMap<Uuid, Cut> = BTreeMap::new();
+    let mut remainders: BTreeMap<Uuid, TopicRemainder> = BTreeMap::new();
     for topic in spec.members.iter().flat_map(|member| member.topics.iter()) {
         let partitions = spec.partitions.get(topic).copied().unwrap_or(0);
-        let cut = cuts.entry(*topic).or_insert(Cut { partitions, subscribers: 0, extra: 0, next: 0 });
-        cut.subscribers += 1;
-        cut.extra = partitions % cut.subscribers;
+        let remainder =
+            remainders.entry(*topic).or_insert(TopicRemainder { partitions, subscribers: 0, extra: 0, next: 0 });
+        remainder.subscribers += 1;
+        remainder.extra = partitions % remainder.subscribers;
     }
     let mut order: Vec<(usize, &Subscriber)> = spec.members.iter().enumerate().collect();
     order.sort_by_key(|(_, member)| (member.instance_id.is_none(), member.instance_id.clone(), member.id.clone()));
@@ -43,7 +44,7 @@ pub(super) fn assign(spec: &Spec) -> Vec<Partitions> {
         .map(|(index, member)| {
             let mut assigned = Partitions::new();
             for topic in member.topics.iter() {
-                let range = cuts.get_mut(topic).map_or(0..0, Cut::take);
+                let range = remainders.get_mut(topic).map_or(0..0, TopicRemainder::take);
                 if !range.is_empty() {
                     assigned.insert(*topic, range.collect());
                 }
