@@ -43,6 +43,6 @@ pub use self::records::Record;
 pub use self::service::start;
 pub use self::share::Share;
 pub use self::site::{
-    Edit, Entries, EpochEnd, Fetched, GroupKind, Groups, Lane, Resource, Setting, Settings, SettingsError, Site,
-    SourceCluster, Subject, Wanted,
+    Edit, Entries, EpochEnd, FetchConnection, Fetched, GroupKind, Groups, Resource, Setting, Settings, SettingsError,
+    Site, SourceCluster, Subject, Wanted,
 };

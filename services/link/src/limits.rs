@@ -9,17 +9,17 @@ pub(crate) const LOGIN_BYTES_MAX: usize = 512 << 10;
 /// A node has a thread for copying for each so many cores. The cores store the batches.
 pub(crate) const CORES_PER_THREAD: usize = 2;
 /// The connections of a node to one broker of a source, each with one fetch in flight.
-pub(crate) const LANES_PER_BROKER: usize = 8;
+pub(crate) const FETCHERS_PER_BROKER: usize = 8;
 pub(crate) const FETCH_WAIT: Duration = Duration::from_millis(250);
 pub(crate) const FETCH_BYTES: usize = 1 << 20;
-/// For a lane that is behind. A lane holds up to three responses: in flight, queued and uncommitted.
+/// For a fetcher that is behind. A fetcher holds up to three responses: in flight, queued and uncommitted.
 pub(crate) const LARGE_FETCH_BYTES: usize = 8 << 20;
 pub(crate) const LARGE_FETCHES_MAX: usize = 8;
-/// From this round trip on, a lane that keeps up sends a second fetch half-way through each.
+/// From this round trip on, a fetcher that keeps up sends a second fetch half-way through each.
 pub(crate) const ECHO_ROUND_TRIP_MIN: Duration = Duration::from_millis(10);
 pub(crate) const ECHO_BYTES_MAX: usize = 256 << 10;
 
-/// A lane that waits for its bandwidth asks for the source's ends this often.
+/// A fetcher that waits for its bandwidth asks for the source's ends this often.
 pub(crate) const PAUSED_LAG_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) const RETRY_MIN: Duration = Duration::from_millis(20);

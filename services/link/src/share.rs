@@ -1,7 +1,7 @@
 //! Divides a node's copying among its threads, and holds the budgets that they have in common.
 //!
-//! A partition has a fixed lane, and a lane a fixed thread. So no two threads ever copy the same partition, and more
-//! threads need no more connections for records.
+//! A partition has a fixed fetcher, and a fetcher a fixed thread. So no two threads ever copy the same partition, and
+//! more threads need no more connections for records.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use thalweg_raft_types::{GroupId, Limit};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use uuid::Uuid;
 
-use crate::limits::{FETCH_WAIT, LANES_PER_BROKER, LARGE_FETCHES_MAX};
+use crate::limits::{FETCH_WAIT, FETCHERS_PER_BROKER, LARGE_FETCHES_MAX};
 
 /// One thread's part of the links of a node.
 #[derive(Clone)]
@@ -41,10 +41,10 @@ pub(crate) struct Meter {
     paid_at: Mutex<Instant>,
 }
 
-/// Neighbours get different lanes. The lanes also rotate, because a node may lead only every eighth partition.
-pub(crate) fn lane_of(group: GroupId) -> u64 {
-    let lanes = Limit::Lanes.of(LANES_PER_BROKER) as u64;
-    (group.0 + group.0 / (lanes * lanes)) % lanes
+/// Neighbours get different fetchers. The fetchers also rotate, because a node may lead only every eighth partition.
+pub(crate) fn fetcher_of(group: GroupId) -> u64 {
+    let fetchers = Limit::Lanes.of(FETCHERS_PER_BROKER) as u64;
+    (group.0 + group.0 / (fetchers * fetchers)) % fetchers
 }
 
 impl Share {
@@ -67,16 +67,16 @@ impl Share {
     }
 
     pub(crate) fn works_for(&self, link: Uuid) -> bool {
-        self.is_first() || (0..LANES_PER_BROKER as u64).any(|lane| self.has_lane(link, lane))
+        self.is_first() || (0..FETCHERS_PER_BROKER as u64).any(|fetcher| self.has_fetcher(link, fetcher))
     }
 
     pub(crate) fn copies(&self, link: Uuid, group: GroupId) -> bool {
-        self.has_lane(link, lane_of(group))
+        self.has_fetcher(link, fetcher_of(group))
     }
 
-    /// The lanes of each link begin at another thread.
-    fn has_lane(&self, link: Uuid, lane: u64) -> bool {
-        link.as_u128().wrapping_add(lane.into()) % self.common.threads as u128 == self.thread as u128
+    /// The fetchers of each link begin at another thread.
+    fn has_fetcher(&self, link: Uuid, fetcher: u64) -> bool {
+        link.as_u128().wrapping_add(fetcher.into()) % self.common.threads as u128 == self.thread as u128
     }
 
     /// The right to large fetches.
@@ -131,7 +131,7 @@ mod tests {
             }
 
             let parts = working.iter().map(|share| led.iter().filter(|group| share.copies(LINK, **group)).count());
-            assert_eq!(parts.max(), Some(led.len() / threads.min(LANES_PER_BROKER)), "{threads} threads");
+            assert_eq!(parts.max(), Some(led.len() / threads.min(FETCHERS_PER_BROKER)), "{threads} threads");
         }
     }
 

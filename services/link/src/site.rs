@@ -58,7 +58,7 @@ pub trait Site: Cluster {
 
 /// The cluster that a link copies.
 pub trait SourceCluster: Clone + 'static {
-    type Lane: Lane;
+    type FetchConnection: FetchConnection;
 
     /// Those of these topics that the link's user can see, or all.
     async fn topics(&self, names: Option<&[&str]>) -> Result<Vec<Topic>>;
@@ -77,7 +77,7 @@ pub trait SourceCluster: Clone + 'static {
     async fn epoch_end(&self, topic: &str, partition: &Partition, epoch: LeaderEpoch) -> Result<Option<EpochEnd>>;
     /// The first batch that a fetch at this offset gets. `None` outside the log.
     async fn batch_at(&self, topic: &Topic, partition: &Partition, offset: KafkaOffset) -> Result<Option<BatchHeader>>;
-    fn lane(&self, broker: i32) -> Self::Lane;
+    fn fetch_connection(&self, broker: i32) -> Self::FetchConnection;
 
     async fn groups(&self) -> Result<Groups>;
     /// In the order of `groups`.
@@ -99,7 +99,7 @@ pub trait SourceCluster: Clone + 'static {
 }
 
 /// A connection to one broker of the source, with its fetch session.
-pub trait Lane {
+pub trait FetchConnection {
     /// Omits the partitions without news.
     async fn fetch(&mut self, wanted: &[Wanted<'_>], max_bytes: usize, wait: Duration) -> Result<Vec<Fetched>>;
     /// Zero before the first fetch.

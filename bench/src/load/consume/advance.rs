@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use thalweg_client::fetch::next_offset;
 use thalweg_protocol::{ErrorCode, FetchedPartition, KafkaOffset};
 
-use super::lane::Lane;
+use super::worker::FetchWorker;
 use crate::result::Role;
 
 /// The pause after a fetch fails as a whole.
@@ -23,7 +23,7 @@ struct PartitionStatus {
     start: i64,
 }
 
-impl Lane {
+impl FetchWorker {
     /// Moves each partition's position past the response's records, and notes the first offset to count.
     pub(super) fn advance(&mut self, correlation_id: i32) -> Result<()> {
         let answer = self.fetcher.view(correlation_id)?;

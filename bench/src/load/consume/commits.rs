@@ -1,4 +1,4 @@
-//! Commits a lane's positions after each response with records, and waits for that, like a consumer's `commitSync`.
+//! Commits a worker's positions after each response with records, and waits for that, like a consumer's `commitSync`.
 
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 
-use super::lane::Lane;
+use super::worker::FetchWorker;
 use crate::load::moment;
 use crate::load::recorder::Tally;
 use crate::load::shared::Shared;
@@ -18,7 +18,7 @@ const fn fetch_index(role: Role) -> usize {
 
 const END_TO_END: usize = 0;
 
-impl Lane {
+impl FetchWorker {
     /// Counts the records that [`advance`](Self::advance) selected. `now_ns` is the arrival of the response's last
     /// byte.
     pub(super) fn count(&mut self, correlation_id: i32, sent_ns: u64, now_ns: u64) -> Result<()> {

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use thalweg_client::fetch::Session;
 use thalweg_client::offsets::{Moment, list_offsets};
 
-use super::lane::Lane;
+use super::worker::FetchWorker;
 
 /// Records that take longer count as never arrived.
 const DRAIN_LIMIT: Duration = Duration::from_secs(10);
@@ -27,7 +27,7 @@ impl Drain {
     }
 }
 
-impl Lane {
+impl FetchWorker {
     /// Looks up the partitions' end offsets. They include open transactions, whose end a `read_committed` consumer
     /// reaches once their markers are written.
     pub(super) fn begin_draining(&self) -> Result<Drain> {

@@ -1,19 +1,19 @@
 //! Tail and catch-up consumers.
 //!
-//! A group's consumers split the partitions, without a coordinator. Each consumer has one [`Lane`](self::lane::Lane), a
-//! connection with its thread, per leader.
+//! A group's consumers split the partitions, without a coordinator. Each consumer has one
+//! [`FetchWorker`](self::worker::FetchWorker), a connection with its thread, per leader.
 
 mod advance;
 mod arrivals;
 mod commits;
 mod count;
 mod drain;
-mod lane;
 mod moved;
 mod peers;
 mod progress;
 #[cfg(test)]
 mod tests;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,9 +26,9 @@ use thalweg_client::offsets::{Moment, list_offsets};
 use thalweg_client::{error_name, topic_name};
 
 pub(crate) use self::arrivals::Arrivals;
-use self::lane::{ConsumerSettings, Lane};
 use self::peers::Peers;
 pub(crate) use self::progress::CatchUpProgress;
+use self::worker::{ConsumerSettings, FetchWorker};
 use super::scenario::Consume;
 use super::shared::Shared;
 use super::topics::Cluster;
@@ -50,13 +50,13 @@ type Partition = (usize, i32);
 /// consumers then read the remaining records, within a time limit. A thread reports its error to [`Shared::fail`],
 /// which stops all of them.
 pub(super) fn start(shared: &Arc<Shared>, cluster: &Arc<Cluster>) -> Result<Vec<JoinHandle<()>>> {
-    let mut lanes = Vec::new();
+    let mut workers = Vec::new();
     for (role, consume) in [(Role::Tail, &shared.scenario.tail), (Role::CatchUp, &shared.scenario.catch_up)] {
         if let Some(consume) = consume {
-            lanes.extend(prepare(shared, cluster, role, consume)?);
+            workers.extend(prepare(shared, cluster, role, consume)?);
         }
     }
-    Ok(lanes.into_iter().map(Lane::spawn).collect())
+    Ok(workers.into_iter().map(FetchWorker::spawn).collect())
 }
 
 /// Adds the acknowledged records that never arrived to the result. With an explicit run id, other processes' records
@@ -73,8 +73,8 @@ pub(super) fn report_missing(shared: &Shared, steps: &mut [Step]) {
     }
 }
 
-/// Connects the lanes of one role, with each partition at its start offset.
-fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consume) -> Result<Vec<Lane>> {
+/// Connects the workers of one role, with each partition at its start offset.
+fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consume) -> Result<Vec<FetchWorker>> {
     let topic = |topic: &super::topics::Topic| FetchedTopic { name: topic_name(&topic.name), id: topic.id };
     let mut settings = ConsumerSettings {
         role,
@@ -88,7 +88,7 @@ fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consum
         Role::Produce | Role::CatchUp => Moment::Earliest,
     };
     let offsets = offsets(&shared.scenario.access, cluster, &settings.topics, begin)?;
-    let mut lanes = Vec::new();
+    let mut workers = Vec::new();
     let members = |group| (0..consume.consumers as usize).map(move |consumer| (group, consumer));
     for (group, consumer) in (0..consume.groups).flat_map(members) {
         let name = format!("thalweg-bench-{}-{}-{group}", shared.scenario.topics.name, role.name());
@@ -96,18 +96,18 @@ fn prepare(shared: &Arc<Shared>, cluster: &Cluster, role: Role, consume: &Consum
         let peers = Arc::new(Peers::default());
         for (leader, partitions) in assignment(cluster, consumer, consume.consumers as usize) {
             let peer = address(cluster, leader)?;
-            let mut lane = Lane::open(Arc::clone(shared), settings.clone(), Arc::clone(&peers), leader, peer)?;
+            let mut worker = FetchWorker::open(Arc::clone(shared), settings.clone(), Arc::clone(&peers), leader, peer)?;
             for partition in partitions {
                 let offset = *offsets.get(&partition).context("the broker left out a partition's offset")?;
-                lane.add(partition, offset);
+                worker.add(partition, offset);
                 if role == Role::CatchUp {
                     shared.catch_up.add_partition();
                 }
             }
-            lanes.push(lane);
+            workers.push(worker);
         }
     }
-    Ok(lanes)
+    Ok(workers)
 }
 
 fn limits(consume: &Consume) -> FetchLimits {

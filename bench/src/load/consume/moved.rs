@@ -1,4 +1,4 @@
-//! Hands a partition to its new leader's lane after a leader change.
+//! Hands a partition to its new leader's worker after a leader change.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use thalweg_client::offsets::{Moment, list_offsets};
 
-use super::lane::Lane;
+use super::worker::FetchWorker;
 use super::{Partition, TIMEOUT, address};
 use crate::load::topics::Cluster;
 
 /// The pause before a metadata lookup, because an election takes a moment.
 const LOOKUP_PAUSE: Duration = Duration::from_millis(100);
 
-/// Partitions without a lane, and the offset of each; `None` is the start of the log.
+/// Partitions without a worker, and the offset of each; `None` is the start of the log.
 #[derive(Default)]
 pub(super) struct Moved {
     partitions: Vec<(Partition, Option<i64>)>,
@@ -32,8 +32,8 @@ impl Moved {
     }
 }
 
-impl Lane {
-    /// Hands the partitions without a lane to their current leaders' lanes.
+impl FetchWorker {
+    /// Hands the partitions without a worker to their current leaders' workers.
     pub(super) fn find_leaders(&mut self) -> Result<()> {
         let due = self.moved.take_due();
         if due.is_empty() {
@@ -73,8 +73,8 @@ impl Lane {
         }
         if !self.peers.has(leader) {
             let peers = Arc::clone(&self.peers);
-            let lane = Self::open(Arc::clone(&self.shared), self.settings.clone(), peers, leader, peer)?;
-            self.children.push(lane.spawn());
+            let worker = Self::open(Arc::clone(&self.shared), self.settings.clone(), peers, leader, peer)?;
+            self.children.push(worker.spawn());
         }
         self.peers.give(leader, (partition, offset));
         Ok(())

@@ -1,19 +1,19 @@
-//! Links the lanes of one consumer, so that they can hand partitions to each other.
+//! Links the workers of one consumer, so that they can hand partitions to each other.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::Partition;
 
-/// A partition in transit to its leader's lane, and its fetch offset.
+/// A partition in transit to its leader's worker, and its fetch offset.
 pub(super) type Handover = (Partition, i64);
 
-/// By leader, the partitions that its lane must take over.
+/// By leader, the partitions that its worker must take over.
 #[derive(Default)]
 pub(super) struct Peers(Mutex<BTreeMap<i32, Vec<Handover>>>);
 
 impl Peers {
-    /// Registers a lane for this leader.
+    /// Registers a worker for this leader.
     pub(super) fn join(&self, leader: i32) {
         self.lock().entry(leader).or_default();
     }

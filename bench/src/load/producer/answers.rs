@@ -10,39 +10,41 @@ use thalweg_protocol::messages::produce_response::TopicProduceResponse;
 
 use super::Producer;
 use super::backlog::Batch;
-use super::lane::{InFlight, Lane};
+use super::channel::{InFlight, LeaderChannel};
 
 /// The pause before a retry, as in Kafka's client (`retry.backoff.ms`).
 const BACKOFF_NS: u64 = 100_000_000;
 
 impl Producer {
-    pub(super) fn flush(&mut self, lane: usize) -> Result<()> {
-        match self.lanes.get_mut(lane).map_or(Ok(()), Lane::flush) {
-            Err(error) => self.lost(lane, error),
+    pub(super) fn flush(&mut self, channel: usize) -> Result<()> {
+        match self.channels.get_mut(channel).map_or(Ok(()), LeaderChannel::flush) {
+            Err(error) => self.lost(channel, error),
             Ok(()) => Ok(()),
         }
     }
 
-    pub(super) fn receive(&mut self, lane: usize) -> Result<()> {
-        let received = self.lanes.get_mut(lane).map_or(Ok(()), Lane::receive);
+    pub(super) fn receive(&mut self, channel: usize) -> Result<()> {
+        let received = self.channels.get_mut(channel).map_or(Ok(()), LeaderChannel::receive);
         let now_ns = self.shared.now_ns();
         // Responses that arrived before a close still count.
-        while let Some((request, frame)) = self.lanes.get_mut(lane).map_or(Ok(None), Lane::next_answer)? {
-            self.answered(lane, request, frame, now_ns)?;
+        while let Some((request, frame)) =
+            self.channels.get_mut(channel).map_or(Ok(None), LeaderChannel::next_answer)?
+        {
+            self.answered(channel, request, frame, now_ns)?;
         }
         match received {
-            Err(error) => self.lost(lane, error),
+            Err(error) => self.lost(channel, error),
             Ok(()) => Ok(()),
         }
     }
 
     /// With acks=0, a request is complete once it is written.
-    pub(super) fn settle_written(&mut self, lane: usize) -> Result<()> {
+    pub(super) fn settle_written(&mut self, channel: usize) -> Result<()> {
         if self.awaits_answers() {
             return Ok(());
         }
         let now_ns = self.shared.now_ns();
-        while let Some(request) = self.lanes.get_mut(lane).and_then(Lane::next_written) {
+        while let Some(request) = self.channels.get_mut(channel).and_then(LeaderChannel::next_written) {
             for batch in request.batches {
                 self.backlog.done(&batch);
                 self.acknowledged(batch, request.sent_ns, now_ns)?;
@@ -51,9 +53,9 @@ impl Producer {
         Ok(())
     }
 
-    fn answered(&mut self, lane: usize, request: InFlight, frame: Bytes, now_ns: u64) -> Result<()> {
-        let version = self.produce_version(lane)?;
-        let peer = self.lanes.get(lane).map_or("", Lane::peer);
+    fn answered(&mut self, channel: usize, request: InFlight, frame: Bytes, now_ns: u64) -> Result<()> {
+        let version = self.produce_version(channel)?;
+        let peer = self.channels.get(channel).map_or("", LeaderChannel::peer);
         let answer = decode::<ProduceRequest>(frame, version, request.correlation_id)
             .with_context(|| format!("the connection to {peer}"))?;
         // The batches are in partition order. The response may have any order.
@@ -171,14 +173,14 @@ impl Producer {
 
     /// Handles a lost connection. An idempotent producer retries its batches in flight. With acks=0, a broker closes
     /// the connection when a leader moves, and those batches count as refused. Any other loss ends the run.
-    pub(super) fn lost(&mut self, lane: usize, error: anyhow::Error) -> Result<()> {
+    pub(super) fn lost(&mut self, channel: usize, error: anyhow::Error) -> Result<()> {
         if self.session.is_none() && self.awaits_answers() {
             return Err(error);
         }
         let now_ns = self.shared.now_ns();
         self.lost_ns.get_or_insert(now_ns);
         self.last_loss = Some(anyhow!("{error:#}"));
-        for batch in self.lanes.get_mut(lane).map(Lane::give_up).unwrap_or_default() {
+        for batch in self.channels.get_mut(channel).map(LeaderChannel::give_up).unwrap_or_default() {
             let partition = batch.partition;
             if self.session.is_none() {
                 self.finish(&batch, now_ns);

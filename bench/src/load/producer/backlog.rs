@@ -49,8 +49,8 @@ pub(super) struct Identity {
 
 #[derive(Default)]
 struct Partition {
-    /// The lane of the partition's leader.
-    lane: usize,
+    /// The channel of the partition's leader.
+    channel: usize,
     open: Option<Open>,
     /// The open batch's linger time is over. It accepts records until a request can carry it, because closing it
     /// earlier would only make many small batches.
@@ -62,7 +62,7 @@ struct Partition {
     in_flight: usize,
     /// The batches to retry, in their original order, once none of the partition's is in flight.
     failed: Vec<Batch>,
-    /// The partition is in its lane's ready list.
+    /// The partition is in its channel's ready list.
     listed: bool,
     /// One of this producer's batches is complete.
     is_known: bool,
@@ -86,7 +86,7 @@ pub(super) struct Backlog {
     pub(super) identity: Option<Identity>,
     /// The linger deadlines of open batches, in order. An entry is stale if its number is not the open batch's.
     lingering: VecDeque<(u64, usize, u64)>,
-    /// For each lane, the partitions with something to send.
+    /// For each channel, the partitions with something to send.
     ready: Vec<VecDeque<usize>>,
     batches: u64,
     /// Of the last batch. The next one gets as much room.
@@ -195,13 +195,13 @@ impl Backlog {
         Ok(())
     }
 
-    /// Assigns the partition to a lane.
-    pub(super) fn set_lane(&mut self, index: usize, lane: usize) {
-        if self.ready.len() <= lane {
-            self.ready.resize_with(lane + 1, VecDeque::new);
+    /// Assigns the partition to a channel.
+    pub(super) fn set_channel(&mut self, index: usize, channel: usize) {
+        if self.ready.len() <= channel {
+            self.ready.resize_with(channel + 1, VecDeque::new);
         }
         if let Some(partition) = self.partitions.get_mut(index) {
-            partition.lane = lane;
+            partition.channel = channel;
         }
     }
 
@@ -216,33 +216,33 @@ impl Backlog {
         }
     }
 
-    /// Puts a partition into its lane's list, if it has something to send.
+    /// Puts a partition into its channel's list, if it has something to send.
     fn list(&mut self, index: usize) {
         let Some(partition) = self.partitions.get_mut(index) else { return };
         let has_some = partition.due || !partition.closed.is_empty();
         if partition.listed || !has_some || !partition.may_send() {
             return;
         }
-        if let Some(ready) = self.ready.get_mut(partition.lane) {
+        if let Some(ready) = self.ready.get_mut(partition.channel) {
             partition.listed = true;
             ready.push_back(index);
         }
     }
 
-    pub(super) fn is_ready(&self, lane: usize) -> bool {
-        self.ready.get(lane).is_some_and(|ready| !ready.is_empty())
+    pub(super) fn is_ready(&self, channel: usize) -> bool {
+        self.ready.get(channel).is_some_and(|ready| !ready.is_empty())
     }
 
     /// Takes the batches of one request: at most one per partition, as many as fit, and at least one if any is ready.
     /// Fails if a batch cannot be encoded.
-    pub(super) fn gather(&mut self, lane: usize, bytes_max: usize) -> Result<Vec<Batch>> {
+    pub(super) fn gather(&mut self, channel: usize, bytes_max: usize) -> Result<Vec<Batch>> {
         let mut batches: Vec<Batch> = Vec::new();
         let mut bytes = 0;
-        let listed = self.ready.get(lane).map_or(0, VecDeque::len);
+        let listed = self.ready.get(channel).map_or(0, VecDeque::len);
         for _ in 0..listed {
-            let Some(index) = self.ready.get(lane).and_then(|ready| ready.front().copied()) else { break };
+            let Some(index) = self.ready.get(channel).and_then(|ready| ready.front().copied()) else { break };
             let Some(partition) = self.partitions.get(index) else { break };
-            let may_be_sent = partition.lane == lane && partition.may_send();
+            let may_be_sent = partition.channel == channel && partition.may_send();
             if may_be_sent && partition.due && partition.closed.is_empty() {
                 self.close(index)?;
             }
@@ -257,7 +257,7 @@ impl Backlog {
                 partition.in_flight += 1;
                 batches.push(batch);
             }
-            if let Some(ready) = self.ready.get_mut(lane) {
+            if let Some(ready) = self.ready.get_mut(channel) {
                 ready.pop_front();
             }
             self.list(index); // At the end of the list, or in its new leader's list.
@@ -348,7 +348,7 @@ mod tests {
 
     fn backlog(partitions: usize, batch_bytes: usize, linger_ns: u64) -> Backlog {
         let mut backlog = Backlog::new(partitions, Compression::None, batch_bytes, linger_ns);
-        (0..partitions).for_each(|index| backlog.set_lane(index, 0));
+        (0..partitions).for_each(|index| backlog.set_channel(index, 0));
         backlog
     }
 
@@ -399,7 +399,7 @@ mod tests {
         let partitions = |batches: &[Batch]| batches.iter().map(|batch| batch.partition).collect::<Vec<_>>();
         assert_eq!(partitions(&backlog.gather(0, 600).unwrap()), [0, 1], "a batch has less than 300 bytes");
         assert_eq!(partitions(&backlog.gather(0, 1).unwrap()), [2]);
-        backlog.set_lane(0, 1);
+        backlog.set_channel(0, 1);
         assert_eq!(partitions(&backlog.gather(0, 600).unwrap()), [] as [usize; 0], "it has another leader now");
         assert!(backlog.is_ready(1) && !backlog.is_ready(0));
         assert_eq!(partitions(&backlog.gather(1, 600).unwrap()), [0]);

@@ -3,8 +3,8 @@
 
 mod answers;
 mod backlog;
+mod channel;
 mod coordinator;
-mod lane;
 mod recover;
 mod send;
 mod transaction;
@@ -18,7 +18,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use thalweg_protocol::TimestampMs;
 
 use self::backlog::Backlog;
-use self::lane::Lane;
+use self::channel::LeaderChannel;
 use self::transaction::Session;
 use super::recorder::Meter;
 use super::records::Records;
@@ -40,7 +40,7 @@ pub(super) struct Producer {
     cluster: Cluster,
     records: Records,
     backlog: Backlog,
-    lanes: Vec<Lane>,
+    channels: Vec<LeaderChannel>,
     session: Option<Session>,
     meter: Arc<Meter>,
     /// The topic and partition of each backlog entry, and the index of each topic's first entry.
@@ -83,7 +83,7 @@ impl Producer {
             cluster,
             records,
             backlog,
-            lanes: Vec::new(),
+            channels: Vec::new(),
             session,
             partitions,
             firsts,
@@ -198,28 +198,29 @@ impl Producer {
         let wakes = [next, self.backlog.next_due_ns(), retry, attempt, ends];
         let wake_ns = wakes.into_iter().flatten().min().unwrap_or(u64::MAX).min(now_ns + SLEEP_MAX_NS);
         self.wait(Duration::from_nanos(wake_ns.saturating_sub(self.shared.now_ns())))?;
-        for lane in 0..self.lanes.len() {
-            self.settle_written(lane)?;
+        for channel in 0..self.channels.len() {
+            self.settle_written(channel)?;
         }
         Ok(())
     }
 
     fn wait(&mut self, limit: Duration) -> Result<()> {
         let limit = Timespec { tv_sec: i64::try_from(limit.as_secs())?, tv_nsec: i64::from(limit.subsec_nanos()) };
-        let streams = self.lanes.iter().enumerate().filter_map(|(lane, it)| Some((lane, it.stream()?, it.interest())));
-        let (lanes, mut fds): (Vec<_>, Vec<_>) =
-            streams.map(|(lane, stream, interest)| (lane, PollFd::new(stream, interest))).unzip();
+        let streams =
+            self.channels.iter().enumerate().filter_map(|(channel, it)| Some((channel, it.stream()?, it.interest())));
+        let (channels, mut fds): (Vec<_>, Vec<_>) =
+            streams.map(|(channel, stream, interest)| (channel, PollFd::new(stream, interest))).unzip();
         match poll(&mut fds, Some(&limit)) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
             Err(error) => return Err(error).context("waiting for answers"),
         }
-        let came: Vec<(usize, PollFlags)> = lanes.into_iter().zip(fds.iter().map(PollFd::revents)).collect();
-        for (lane, events) in came {
+        let came: Vec<(usize, PollFlags)> = channels.into_iter().zip(fds.iter().map(PollFd::revents)).collect();
+        for (channel, events) in came {
             if events.intersects(PollFlags::IN | PollFlags::HUP | PollFlags::ERR) {
-                self.receive(lane)?;
+                self.receive(channel)?;
             }
             if events.contains(PollFlags::OUT) {
-                self.flush(lane)?;
+                self.flush(channel)?;
             }
         }
         Ok(())
@@ -227,7 +228,7 @@ impl Producer {
 
     /// Ends an open loop. Records that are still unacknowledged count as refused.
     fn give_up(&mut self, now_ns: u64) -> Result<()> {
-        let in_flight: Vec<_> = self.lanes.iter_mut().flat_map(Lane::give_up).collect();
+        let in_flight: Vec<_> = self.channels.iter_mut().flat_map(LeaderChannel::give_up).collect();
         let pending = in_flight.into_iter().flat_map(|batch| batch.records);
         let mut due: Vec<u64> = pending.chain(self.backlog.abandon()).map(|pending| pending.due_ns).collect();
         self.meter.note(|tally| {

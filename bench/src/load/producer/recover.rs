@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, anyhow};
 
 use super::Producer;
-use super::lane::Lane;
+use super::channel::LeaderChannel;
 use crate::load::topics::Cluster;
 
 /// A producer ends the run after this time without its leaders.
@@ -11,25 +11,25 @@ const RETRY_LIMIT_NS: u64 = 30_000_000_000;
 const BETWEEN_ATTEMPTS_NS: u64 = 100_000_000;
 
 impl Producer {
-    /// Opens a lane per leader, and assigns each partition to its leader's lane.
+    /// Opens a channel per leader, and assigns each partition to its leader's channel.
     pub(super) fn connect(&mut self) -> Result<()> {
         for (broker, peer) in self.cluster.brokers.clone() {
-            let place = self.lanes.iter().position(|lane| lane.broker == broker);
-            match place.and_then(|place| self.lanes.get_mut(place)) {
-                Some(lane) if lane.stream().is_some() && lane.peer() == peer => {}
-                // The lane has nothing in flight, because its batches were marked for a retry.
-                Some(lane) if lane.stream().is_none() => {
-                    *lane = Lane::open(&self.shared.scenario.access, broker, &peer)?
+            let place = self.channels.iter().position(|channel| channel.broker == broker);
+            match place.and_then(|place| self.channels.get_mut(place)) {
+                Some(channel) if channel.stream().is_some() && channel.peer() == peer => {}
+                // The channel has nothing in flight, because its batches were marked for a retry.
+                Some(channel) if channel.stream().is_none() => {
+                    *channel = LeaderChannel::open(&self.shared.scenario.access, broker, &peer)?
                 }
-                Some(lane) => return Err(anyhow!("broker {broker} moved from {} to {peer}", lane.peer())),
-                None => self.lanes.push(Lane::open(&self.shared.scenario.access, broker, &peer)?),
+                Some(channel) => return Err(anyhow!("broker {broker} moved from {} to {peer}", channel.peer())),
+                None => self.channels.push(LeaderChannel::open(&self.shared.scenario.access, broker, &peer)?),
             }
         }
         for (index, (topic, partition)) in self.partitions.iter().enumerate() {
             let topic = self.cluster.topics.get(*topic).context("a topic has vanished")?;
             let leader = topic.leaders.get(usize::try_from(*partition)?).context("a partition has vanished")?;
-            let lane = self.lanes.iter().position(|lane| lane.broker == *leader);
-            self.backlog.set_lane(index, lane.context("a leader has no address")?);
+            let channel = self.channels.iter().position(|channel| channel.broker == *leader);
+            self.backlog.set_channel(index, channel.context("a leader has no address")?);
         }
         self.backlog.list_again();
         Ok(())

@@ -19,26 +19,28 @@ const TOPIC_IDS: i16 = 13;
 impl Producer {
     /// Sends the ready batches, up to each leader's limit on requests in flight.
     pub(super) fn send_ready(&mut self) -> Result<()> {
-        for lane in 0..self.lanes.len() {
-            if let Some(Err(error)) = self.lanes.get_mut(lane).map(super::Lane::renew_session) {
-                self.lost(lane, error)?;
+        for channel in 0..self.channels.len() {
+            if let Some(Err(error)) = self.channels.get_mut(channel).map(super::LeaderChannel::renew_session) {
+                self.lost(channel, error)?;
             }
-            while self.may_send(lane) {
-                let batches = self.backlog.gather(lane, REQUEST_BYTES_MAX)?;
+            while self.may_send(channel) {
+                let batches = self.backlog.gather(channel, REQUEST_BYTES_MAX)?;
                 if !batches.is_empty() {
-                    self.send(lane, batches)?;
+                    self.send(channel, batches)?;
                 }
             }
         }
         Ok(())
     }
 
-    fn may_send(&self, lane: usize) -> bool {
-        let free = |lane: &super::Lane| lane.takes_requests() && lane.in_flight() < self.produce.in_flight as usize;
-        self.backlog.is_ready(lane) && self.lanes.get(lane).is_some_and(free)
+    fn may_send(&self, channel: usize) -> bool {
+        let free = |channel: &super::LeaderChannel| {
+            channel.takes_requests() && channel.in_flight() < self.produce.in_flight as usize
+        };
+        self.backlog.is_ready(channel) && self.channels.get(channel).is_some_and(free)
     }
 
-    fn send(&mut self, lane: usize, mut batches: Vec<Batch>) -> Result<()> {
+    fn send(&mut self, channel: usize, mut batches: Vec<Batch>) -> Result<()> {
         // Responses are matched by this order.
         batches.sort_unstable_by_key(|batch| batch.partition);
         if let Some(session) = &mut self.session {
@@ -48,24 +50,24 @@ impl Producer {
                 Some((cluster.topics.get(*topic)?.name.clone(), *partition))
             })?;
         }
-        let version = self.produce_version(lane)?;
+        let version = self.produce_version(channel)?;
         let request = self.request(&batches, version);
         self.requests = self.requests.wrapping_add(1);
         let frame = frame(&request, version, self.requests)?;
         let sent_ns = self.shared.now_ns();
-        if let Some(lane) = self.lanes.get_mut(lane) {
-            lane.send(frame, self.requests, sent_ns, batches);
+        if let Some(channel) = self.channels.get_mut(channel) {
+            channel.send(frame, self.requests, sent_ns, batches);
         }
-        self.flush(lane)?;
-        self.settle_written(lane)
+        self.flush(channel)?;
+        self.settle_written(channel)
     }
 
-    pub(super) fn produce_version(&self, lane: usize) -> Result<i16> {
+    pub(super) fn produce_version(&self, channel: usize) -> Result<i16> {
         let (least, most) = self.session.as_ref().map_or((3, 13), super::Session::produce_versions);
         // Topics are named if the broker reported no topic id.
         let most = if self.topics_by_id.contains_key(&uuid::Uuid::nil()) { most.min(TOPIC_IDS - 1) } else { most };
-        let lane = self.lanes.get(lane).context("there is no such connection")?;
-        Ok(lane.versions.pick(ApiKey::Produce, least..=most)?)
+        let channel = self.channels.get(channel).context("there is no such connection")?;
+        Ok(channel.versions.pick(ApiKey::Produce, least..=most)?)
     }
 
     fn request(&self, batches: &[Batch], version: i16) -> ProduceRequest {

@@ -27,7 +27,7 @@ use super::{Event, Inner};
 use crate::node::NodeTraffic;
 
 /// Owned by one core.
-pub(super) struct Lane {
+pub(super) struct PeerLane {
     pub(super) node: NodeId,
     /// The peer's core.
     pub(super) core: usize,
@@ -50,7 +50,7 @@ pub(super) struct Lane {
     complaint: RefCell<Option<String>>,
 }
 
-impl Lane {
+impl PeerLane {
     pub(super) fn new(node: NodeId, core: usize, traffic: Arc<NodeTraffic>, share: LaneShare) -> Self {
         Self {
             node,
@@ -148,7 +148,7 @@ impl Lane {
 }
 
 /// Runs a lane until it is aborted or the peer state is dropped.
-pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
+pub(super) async fn run(peers: Weak<Inner>, lane: Rc<PeerLane>) {
     let mut seen = 0;
     loop {
         // Read before anything is queued, so that no message travels under a later generation than its own.
@@ -176,7 +176,7 @@ pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
     }
 }
 
-async fn reach(peers: &Inner, lane: &Lane) -> Result<(Wire, Facts), CallError> {
+async fn reach(peers: &Inner, lane: &PeerLane) -> Result<(Wire, Facts), CallError> {
     let address = peers.local.directory.get(lane.node).ok_or(CallError::NoAddress)?;
     let cores = (peers.me.0, lane.core);
     if !peers.local.is_past_gate() {
@@ -188,7 +188,7 @@ async fn reach(peers: &Inner, lane: &Lane) -> Result<(Wire, Facts), CallError> {
     if facts.id() == lane.node { Ok((wire, facts)) } else { Err(CallError::Other(facts.node)) }
 }
 
-impl Lane {
+impl PeerLane {
     fn reached(&self, peers: &Inner, facts: &Facts) {
         if let Some(complaint) = self.complaint.borrow_mut().take() {
             peers.recent_lines.forget(&complaint);
@@ -227,7 +227,7 @@ impl Lane {
 }
 
 /// Sends and receives until the connection ends, or is ended.
-async fn connection(lane: &Lane, mut wire: Wire) -> Ended {
+async fn connection(lane: &PeerLane, mut wire: Wire) -> Ended {
     let (abort, registration) = AbortHandle::new_pair();
     lane.connection.replace(Some(abort));
     let transport = wire.transport.clone();
@@ -255,7 +255,7 @@ async fn connection(lane: &Lane, mut wire: Wire) -> Ended {
 }
 
 /// Receives responses, the only frames that come back on a lane.
-async fn receive_answers(lane: &Lane, wire: &mut Wire) -> Ended {
+async fn receive_answers(lane: &PeerLane, wire: &mut Wire) -> Ended {
     let progress = Progress::default();
     loop {
         match super::pending::receive(wire, &progress).await {
@@ -270,7 +270,7 @@ async fn receive_answers(lane: &Lane, wire: &mut Wire) -> Ended {
     }
 }
 
-impl Lane {
+impl PeerLane {
     fn next_pieces(&self) -> Option<Vec<Bytes>> {
         let pieces = self.outbox.borrow_mut().take();
         (!pieces.is_empty()).then_some(pieces)

@@ -59,7 +59,7 @@ use self::callers::Callers;
 pub use self::envelope::{PIECE_MAX_BYTES, RequestEnvelope, ResponseEnvelope};
 use self::handshake::{Facts, VERSIONS};
 pub use self::host::PeerHost;
-use self::lane::Lane;
+use self::lane::PeerLane;
 pub use self::liveness::{Life, Liveness, PeerState};
 pub use self::pending::AskError;
 use self::recent_lines::RecentLines;
@@ -81,7 +81,7 @@ struct Inner {
     me: CoreId,
     lanes: RefCell<BTreeMap<(NodeId, usize), Running>>,
     /// The lanes with messages of the current turn.
-    filled: RefCell<Vec<Rc<Lane>>>,
+    filled: RefCell<Vec<Rc<PeerLane>>>,
     /// Each peer's core count, once reported.
     cores: RefCell<FxHashMap<NodeId, usize>>,
     /// Replicas of this core's groups that have migrated on their nodes, with the cores that their messages came from.
@@ -113,7 +113,7 @@ struct Inner {
 
 /// A lane and the handle that aborts its task.
 struct Running {
-    lane: Rc<Lane>,
+    lane: Rc<PeerLane>,
     task: AbortHandle,
 }
 
@@ -267,7 +267,7 @@ impl Peers {
     }
 
     /// Gets or creates the lane to a peer's core. Returns `None` at the lane limit and during shutdown.
-    fn lane(&self, node: NodeId, core: usize) -> Option<Rc<Lane>> {
+    fn lane(&self, node: NodeId, core: usize) -> Option<Rc<PeerLane>> {
         if let Some(running) = self.inner.lanes.borrow().get(&(node, core)) {
             return Some(Rc::clone(&running.lane));
         }
@@ -276,7 +276,7 @@ impl Peers {
             return None;
         }
         let share = LaneShare::new(&self.inner.send_memory);
-        let lane = Rc::new(Lane::new(node, core, self.inner.local.figures.peers.of(node), share));
+        let lane = Rc::new(PeerLane::new(node, core, self.inner.local.figures.peers.of(node), share));
         let (running, task) = futures::future::abortable(lane::run(Rc::downgrade(&self.inner), Rc::clone(&lane)));
         self.inner.lanes.borrow_mut().insert((node, core), Running { lane: Rc::clone(&lane), task });
         // Hold no borrow here: `spawn_in` polls the task at once.
@@ -286,7 +286,7 @@ impl Peers {
 
     /// Records a peer's state and closes stale connections.
     fn note_state(&self, node: NodeId, state: PeerState) {
-        let lanes: Vec<Rc<Lane>> = self.lanes_to(node);
+        let lanes: Vec<Rc<PeerLane>> = self.lanes_to(node);
         match state {
             PeerState::Up(life) | PeerState::Restarted(life) => {
                 self.inner.up.borrow_mut().insert(node, life);
@@ -303,7 +303,7 @@ impl Peers {
         }
     }
 
-    fn lanes_to(&self, node: NodeId) -> Vec<Rc<Lane>> {
+    fn lanes_to(&self, node: NodeId) -> Vec<Rc<PeerLane>> {
         let lanes = self.inner.lanes.borrow();
         lanes.range((node, 0)..=(node, usize::MAX)).map(|(_, running)| Rc::clone(&running.lane)).collect()
     }

@@ -62,7 +62,7 @@ pub(crate) fn connect(cores: usize) -> Vec<Ends> {
 /// One core's side of the mesh.
 pub(crate) struct Mesh {
     me: CoreId,
-    lanes: Vec<Lane>,
+    queues: Vec<MeshQueue>,
     /// Jobs that await a reply, by id, with their target cores.
     waiting: RefCell<FxHashMap<u64, (CoreId, oneshot::Sender<Reply>)>>,
     next_id: Cell<u64>,
@@ -70,13 +70,13 @@ pub(crate) struct Mesh {
 }
 
 /// The queue to one other core, and its overflow.
-struct Lane {
+struct MeshQueue {
     queue: RefCell<Option<Sender<Envelope>>>,
     overflow: RefCell<VecDeque<Envelope>>,
     overflown: Signal,
 }
 
-impl Lane {
+impl MeshQueue {
     /// Sends the envelope, or buffers it in order if the queue is full.
     fn post(&self, envelope: Envelope) {
         let mut overflow = self.overflow.borrow_mut();
@@ -121,16 +121,19 @@ impl Lane {
 impl Mesh {
     /// Returns the mesh of core `me`, and its receivers.
     pub(crate) fn new(me: CoreId, ends: Ends) -> (Self, Vec<Option<Receiver<Envelope>>>) {
-        let lane =
-            |queue| Lane { queue: RefCell::new(queue), overflow: RefCell::default(), overflown: Signal::default() };
-        let lanes = ends.to.into_iter().map(lane).collect();
-        (Self { me, lanes, waiting: RefCell::default(), next_id: Cell::new(0), posted: Cell::new(0) }, ends.from)
+        let new_queue = |queue| MeshQueue {
+            queue: RefCell::new(queue),
+            overflow: RefCell::default(),
+            overflown: Signal::default(),
+        };
+        let queues = ends.to.into_iter().map(new_queue).collect();
+        (Self { me, queues, waiting: RefCell::default(), next_id: Cell::new(0), posted: Cell::new(0) }, ends.from)
     }
 
     fn post(&self, target: CoreId, envelope: Envelope) {
-        if let Some(lane) = self.lanes.get(target.0) {
+        if let Some(queue) = self.queues.get(target.0) {
             self.posted.update(|posted| posted + 1);
-            lane.post(envelope);
+            queue.post(envelope);
         }
     }
 
@@ -238,8 +241,8 @@ impl Core {
             });
             let core = self.clone();
             self.in_background(async move {
-                if let Some(lane) = core.mesh.lanes.get(peer) {
-                    lane.drain().await;
+                if let Some(queue) = core.mesh.queues.get(peer) {
+                    queue.drain().await;
                 }
             });
         }

@@ -135,8 +135,8 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
     let was_replaced = is_replaced || visit.query.get("replaced").is_some();
     // The positions belong to the deleted topic.
     let positions = if is_replaced { Some(Vec::new()) } else { positions };
-    let position = |lane: usize| positions.as_ref().and_then(|positions| *positions.get(lane)?);
-    let ranges: Vec<_> = whole.iter().enumerate().map(|(lane, range)| rest(range, position(lane), start)).collect();
+    let position = |slot: usize| positions.as_ref().and_then(|positions| *positions.get(slot)?);
+    let ranges: Vec<_> = whole.iter().enumerate().map(|(slot, range)| rest(range, position(slot), start)).collect();
     let is_script = visit.query.get("step").is_some();
     let time = match start {
         Start::Live if offsets_in(&ranges) <= PAGE_ROWS as i64 => QUIET_LIVE_STEP,
@@ -152,11 +152,11 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
     };
     let fetch = source.viewing(&view);
     let step = merge::step(&fetch, &source.extents, ranges, start.is_backward(), bounds).await;
-    let has_failed = |lane: usize| {
-        source.extents.get(lane).is_some_and(|it| step.failures.iter().any(|(failed, _)| *failed == it.partition))
+    let has_failed = |slot: usize| {
+        source.extents.get(slot).is_some_and(|it| step.failures.iter().any(|(failed, _)| *failed == it.partition))
     };
-    let next = step.unread.iter().zip(&whole).enumerate().map(|(lane, (unread, whole))| match start {
-        _ if has_failed(lane) && (whole.is_empty() || start == Start::Live) => position(lane),
+    let next = step.unread.iter().zip(&whole).enumerate().map(|(slot, (unread, whole))| match start {
+        _ if has_failed(slot) && (whole.is_empty() || start == Start::Live) => position(slot),
         Start::Live => Some(whole.end),
         Start::Newest => Some(unread.end),
         _ => Some(unread.start),

@@ -60,7 +60,7 @@ pub(super) struct Extent {
 /// A range of one partition to read.
 pub(super) struct Want {
     /// An index into the extents.
-    pub(super) lane: usize,
+    pub(super) slot: usize,
     pub(super) offsets: Range<i64>,
     pub(super) bytes_max: usize,
 }
@@ -210,7 +210,7 @@ impl<V: View> Fetch<V::Item> for Viewing<'_, V> {
 impl<V: View> Viewing<'_, V> {
     async fn read(&self, wants: &[Want], keep: Keep) -> Result<Vec<Result<Read<V::Item>, String>>, String> {
         let Source { console, caller, extents, look, search, .. } = self.source;
-        let wants: Vec<_> = wants.iter().filter_map(|want| Some((want, extents.get(want.lane)?))).collect();
+        let wants: Vec<_> = wants.iter().filter_map(|want| Some((want, extents.get(want.slot)?))).collect();
         let fetched = Bytes::from_owner(self.source.fetch(&wants).await.map_err(|error| error.to_string())?);
         let span = |(want, extent): &(&Want, &Extent)| Span {
             partition: extent.partition,

@@ -45,10 +45,10 @@ impl<V: View> Sweep<V> {
     /// The matches of one fetch, which may be none. `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<V::Item>>> {
         self.source.pass.check()?;
-        let Some((lane, unread)) = self.unread.iter_mut().enumerate().find(|(_, unread)| !unread.is_empty()) else {
+        let Some((slot, unread)) = self.unread.iter_mut().enumerate().find(|(_, unread)| !unread.is_empty()) else {
             return Ok(None);
         };
-        let (wants, mut reason) = ([Want { lane, offsets: unread.clone(), bytes_max: FETCH_BYTES }], None);
+        let (wants, mut reason) = ([Want { slot, offsets: unread.clone(), bytes_max: FETCH_BYTES }], None);
         for _ in 0..ATTEMPTS_MAX {
             match self.source.viewing(&self.view).round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
                 Some(Ok(read)) if read.next > unread.start => {
@@ -61,7 +61,7 @@ impl<V: View> Sweep<V> {
             }
             self.source.find_leaders().await;
         }
-        let partition = self.source.extents.get(lane).map_or(-1, |extent| extent.partition);
+        let partition = self.source.extents.get(slot).map_or(-1, |extent| extent.partition);
         Err(unreadable(partition, reason.as_deref().unwrap_or("its leader sends no records")))
     }
 }
@@ -70,8 +70,8 @@ impl<V: View> Sweep<V> {
 async fn await_decisions(source: &mut Source, ranges: &[Range<i64>]) -> Result<()> {
     let deadline = Instant::now() + DECISION_TIME_MAX;
     loop {
-        let mut lanes = ranges.iter().zip(&source.extents);
-        let Some((_, held)) = lanes.find(|(range, extent)| !range.is_empty() && range.end > extent.stable) else {
+        let mut partitions = ranges.iter().zip(&source.extents);
+        let Some((_, held)) = partitions.find(|(range, extent)| !range.is_empty() && range.end > extent.stable) else {
             return Ok(());
         };
         if Instant::now() > deadline {

@@ -11,7 +11,7 @@ use thalweg_protocol::{KafkaOffset, ProducerId, TimestampMs};
 
 use crate::limits::LARGE_FETCH_BYTES;
 use crate::remote::LATEST;
-use crate::{Error, Lane as _, Result, Site, SourceCluster as _, Wanted};
+use crate::{Error, FetchConnection as _, Result, Site, SourceCluster as _, Wanted};
 
 pub(super) const PARTITION_HEADER: &str = "thalweg.partition";
 pub(super) const OFFSET_HEADER: &str = "thalweg.offset";
@@ -41,11 +41,12 @@ pub(super) async fn read(site: &impl Site, mirror: &str, partition: i32) -> Resu
     let end = bound(LATEST).await?;
     let mut offset = bound(Moment::Earliest).await?.max(end - COPIES_READ_MAX);
 
-    let mut lane = own.lane(first.leader.ok_or_else(leaderless)?);
+    let mut connection = own.fetch_connection(first.leader.ok_or_else(leaderless)?);
     let topic = FetchedTopic::from(topic);
     while offset < end {
         let wanted = [Wanted { topic: &topic, partition: 0, offset, leader_epoch: first.leader_epoch }];
-        let fetched = lane.fetch(&wanted, LARGE_FETCH_BYTES, Duration::ZERO).await?.pop().ok_or_else(leaderless)?;
+        let fetched =
+            connection.fetch(&wanted, LARGE_FETCH_BYTES, Duration::ZERO).await?.pop().ok_or_else(leaderless)?;
         let next =
             add(&fetched.records, partition, &mut copied).map_err(|error| Error::Unavailable(error.to_string()))?;
         offset = next.filter(|next| *next > offset).ok_or_else(leaderless)?;

@@ -1,4 +1,4 @@
-//! Copies one partition: a lane fills its queue, and this task appends it.
+//! Copies one partition: a fetcher fills its queue, and this task appends it.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -79,7 +79,7 @@ impl Skipping {
     }
 }
 
-/// The state that a partition's task shares with its lane.
+/// The state that a partition's task shares with its fetcher.
 pub(super) struct Stream {
     replica: Rc<Replica>,
     topic: FetchedTopic,
@@ -271,7 +271,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         drained: Notify::new(),
     }));
     let stream = &open.0;
-    copier.join_lane(route.broker, stream);
+    copier.join_fetcher(route.broker, stream);
 
     let mut end = position.end;
     let mut log_start = position.log_start;
@@ -355,7 +355,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             }
         }
         stream.state.replace(State::Fetching);
-        copier.join_lane(route.broker, stream);
+        copier.join_fetcher(route.broker, stream);
     }
 }
 

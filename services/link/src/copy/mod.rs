@@ -5,10 +5,10 @@ mod aside;
 mod backlog;
 mod copied;
 mod cursor;
+mod fetcher;
 mod follow;
 mod gaps;
 mod lag;
-mod lane;
 mod scan;
 mod trim;
 
@@ -30,9 +30,9 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 use self::backlog::Backlog;
+use self::fetcher::{Budget, Fetchers};
 pub(crate) use self::follow::is_purged;
 use self::lag::Lag;
-use self::lane::{Budget, Lanes};
 pub(crate) use self::scan::{Scan, marker_of};
 use crate::fork::{self, Side};
 use crate::life::is_other_topic;
@@ -47,7 +47,7 @@ pub(crate) struct Copier<S: Site> {
     sighted: RefCell<BTreeMap<Arc<str>, Option<metadata::Topic>>>,
     /// Raised when the source's leaders may have changed.
     outdated: Notify,
-    lanes: Lanes,
+    fetchers: Fetchers,
     budget: Budget,
     share: Share,
 }
@@ -95,7 +95,7 @@ impl<S: Site> Copier<S> {
             led: RefCell::default(),
             sighted: RefCell::default(),
             outdated: Notify::new(),
-            lanes: Lanes::default(),
+            fetchers: Fetchers::default(),
             share,
         }
     }
@@ -105,7 +105,7 @@ impl<S: Site> Copier<S> {
         struct Ending<S: Site>(Rc<Copier<S>>);
         impl<S: Site> Drop for Ending<S> {
             fn drop(&mut self) {
-                drop((self.0.led.take(), self.0.lanes.take()));
+                drop((self.0.led.take(), self.0.fetchers.take()));
             }
         }
         let _ending = Ending(Rc::clone(&self));

@@ -13,7 +13,7 @@ use super::Lead;
 use crate::copy::marker_of;
 use crate::limits::{FETCH_BYTES, WATCH_INTERVAL};
 use crate::remote::LATEST;
-use crate::{Lane as _, Result, Site, SourceCluster, Wanted};
+use crate::{FetchConnection as _, Result, Site, SourceCluster, Wanted};
 
 /// Up to this many offsets may be only the aborts of transactions that were open at the promotion.
 const ABORTS_MAX: i64 = 1000;
@@ -91,7 +91,7 @@ pub(crate) async fn has_only_aborts(
 
     let topic = FetchedTopic::from(topic);
     let wanted = [Wanted { topic: &topic, partition: partition.index, offset: offsets.start, leader_epoch: None }];
-    let fetched = cluster.lane(leader).fetch(&wanted, FETCH_BYTES, Duration::ZERO).await;
+    let fetched = cluster.fetch_connection(leader).fetch(&wanted, FETCH_BYTES, Duration::ZERO).await;
     let Some(part) = fetched.ok().and_then(|mut parts| parts.pop()) else { return false };
 
     let mut read_end = offsets.start;

@@ -15,7 +15,7 @@ use thalweg_service::tasks::unless;
 use crate::copy::Scan;
 use crate::limits::FETCH_BYTES;
 use crate::status::Seen;
-use crate::{Lane as _, Site, SourceCluster, Wanted};
+use crate::{FetchConnection as _, Site, SourceCluster, Wanted};
 
 /// Later topics have only their number of offsets.
 const READING_TIME_MAX: Duration = Duration::from_secs(20);
@@ -27,7 +27,7 @@ pub(super) struct Preview<'a, S: Site> {
     /// What is left of [`LISTING_TIME_MAX`].
     listing_time: Duration,
     /// By node.
-    lanes: BTreeMap<i32, <S::Source as SourceCluster>::Lane>,
+    connections: BTreeMap<i32, <S::Source as SourceCluster>::FetchConnection>,
 }
 
 /// A mirror's partition, at its leader.
@@ -66,7 +66,12 @@ impl Tail {
 
 impl<'a, S: Site> Preview<'a, S> {
     pub(super) fn new(site: &'a S) -> Self {
-        Self { site, deadline: site.now() + READING_TIME_MAX, listing_time: LISTING_TIME_MAX, lanes: BTreeMap::new() }
+        Self {
+            site,
+            deadline: site.now() + READING_TIME_MAX,
+            listing_time: LISTING_TIME_MAX,
+            connections: BTreeMap::new(),
+        }
     }
 
     /// The offsets after the cut, and the records that consumers would lose.
@@ -98,7 +103,7 @@ impl<'a, S: Site> Preview<'a, S> {
             let scan = unless(site.sleep(self.listing_time), self.scan(&tail)).await.flatten();
             if scan.is_none() {
                 // An interrupted fetch leaves its session in an unknown state.
-                self.lanes.remove(&tail.place.leader);
+                self.connections.remove(&tail.place.leader);
             }
             self.listing_time = self.listing_time.saturating_sub(site.now() - began);
 
@@ -131,9 +136,10 @@ impl<'a, S: Site> Preview<'a, S> {
             if self.site.now() > self.deadline {
                 return None;
             }
-            let lane = self.lanes.entry(place.leader).or_insert_with(|| self.site.own().lane(place.leader));
+            let connection =
+                self.connections.entry(place.leader).or_insert_with(|| self.site.own().fetch_connection(place.leader));
             let wanted = [Wanted { topic: &place.topic, partition: place.partition, offset, leader_epoch: None }];
-            let fetched = lane.fetch(&wanted, FETCH_BYTES, Duration::ZERO).await.ok()?.pop()?;
+            let fetched = connection.fetch(&wanted, FETCH_BYTES, Duration::ZERO).await.ok()?.pop()?;
 
             let before = offset;
             for batch in batches(&fetched.records)

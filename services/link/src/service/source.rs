@@ -24,8 +24,8 @@ use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_service::cluster::{TopicOffsets, kafka};
 
 use super::access;
+use super::fetch_connection::KafkaFetchConnection;
 use super::kafka::{Kafka, OFFSETS_TOPIC};
-use super::lane::KafkaLane;
 use crate::limits::FETCH_WAIT;
 use crate::{
     Entries, EpochEnd, Error, GroupKind, Groups, Resource, Result, Setting, Settings, SettingsError, SourceCluster,
@@ -87,7 +87,7 @@ fn settings_of(result: &DescribeConfigsResult) -> Result<Settings, SettingsError
 }
 
 impl SourceCluster for Kafka {
-    type Lane = KafkaLane;
+    type FetchConnection = KafkaFetchConnection;
 
     async fn topics(&self, names: Option<&[&str]>) -> Result<Vec<Topic>> {
         let mut client = self.client().await?;
@@ -194,8 +194,8 @@ impl SourceCluster for Kafka {
         Ok(BatchHeader::parse(part.records).ok())
     }
 
-    fn lane(&self, broker: i32) -> KafkaLane {
-        KafkaLane::new(self.clone(), broker)
+    fn fetch_connection(&self, broker: i32) -> KafkaFetchConnection {
+        KafkaFetchConnection::new(self.clone(), broker)
     }
 
     async fn groups(&self) -> Result<Groups> {

@@ -19,7 +19,7 @@ use super::local::Local;
 use crate::limits::LARGE_FETCH_BYTES;
 use crate::records::unreadable;
 use crate::remote::LATEST;
-use crate::{Error, Lane as _, Record, Result, Site as _, SourceCluster as _, Wanted};
+use crate::{Error, FetchConnection as _, Record, Result, Site as _, SourceCluster as _, Wanted};
 
 const SETTINGS: [(&str, &str); 5] = [
     ("cleanup.policy", "compact"),
@@ -90,8 +90,9 @@ pub(super) async fn get(site: &Local, key: &str) -> Result<Option<Bytes>> {
         async |moment| site.cluster.bounds(&topics, moment).await?.concat().pop().flatten().ok_or_else(leaderless);
     let start = bound(Moment::Earliest).await?;
     let end = bound(LATEST).await?;
-    let mut lane =
-        site.cluster.lane(topic.partitions.first().and_then(|partition| partition.leader).ok_or_else(leaderless)?);
+    let mut connection = site
+        .cluster
+        .fetch_connection(topic.partitions.first().and_then(|partition| partition.leader).ok_or_else(leaderless)?);
 
     let mut values = site.values.lock().await;
     if values.log != log || values.end < start {
@@ -100,7 +101,7 @@ pub(super) async fn get(site: &Local, key: &str) -> Result<Option<Bytes>> {
     while values.end < end {
         let offset = values.end;
         let wanted = [Wanted { topic: &FetchedTopic::from(topic), partition: 0, offset, leader_epoch: None }];
-        let part = lane.fetch(&wanted, LARGE_FETCH_BYTES, Duration::ZERO).await?.pop().ok_or_else(leaderless)?;
+        let part = connection.fetch(&wanted, LARGE_FETCH_BYTES, Duration::ZERO).await?.pop().ok_or_else(leaderless)?;
         check(CUTS_TOPIC, part.error_code)?;
 
         values.add(&part.records).map_err(unreadable)?;

@@ -18,7 +18,7 @@ use thalweg_service::Caller;
 use tokio::sync::Notify;
 
 use super::access::Access;
-use super::lane::{Fetch, Lane, Means, Pace, Response};
+use super::fetcher::{Fetch, LeaderFetcher, Means, Pace, Response};
 use super::routing::Routing;
 use super::unpack::{Room, Turn, Unpacked, Wish};
 use super::{Place, Positions};
@@ -33,8 +33,9 @@ const PARTITION_MEMORY_BYTES: usize = 512;
 pub(super) struct Reader {
     means: Rc<Means>,
     routing: Routing,
-    /// By leader. A lane's response begins at or before the positions, so whatever moves one back drops the lanes.
-    lanes: BTreeMap<i32, Lane>,
+    /// By leader. A fetcher's response begins at or before the positions, so whatever moves one back drops the
+    /// fetchers.
+    fetchers: BTreeMap<i32, LeaderFetcher>,
     /// From these moments on, the leaders have had records after the positions, and have sent none.
     starved: BTreeMap<Place, Instant>,
     /// Leaders and partitions take turns in coming first.
@@ -75,7 +76,7 @@ impl Reader {
         Self {
             means: Rc::new(Means { access, unpacker, bell: Rc::default() }),
             routing: Routing::new(config),
-            lanes: BTreeMap::new(),
+            fetchers: BTreeMap::new(),
             starved: BTreeMap::new(),
             turn: 0,
             hindrance: None,
@@ -195,7 +196,7 @@ impl Reader {
     }
 
     fn start_over(&mut self) {
-        self.lanes.clear();
+        self.fetchers.clear();
         self.starved.clear();
         self.routing.end_pause();
         self.means.bell.notify_waiters();
@@ -210,7 +211,7 @@ impl Reader {
 
     /// Finds the missing leaders and offsets. A failure that can pass is only noted.
     pub(super) async fn route(&mut self) -> Result<()> {
-        match self.routing.run(&self.means.access.client(), &mut self.lanes).await {
+        match self.routing.run(&self.means.access.client(), &mut self.fetchers).await {
             Ok(()) => Ok(()),
             Err(error) => self.note(error),
         }
@@ -254,15 +255,17 @@ impl Reader {
 
     /// Whether records that are stored already may be on their way.
     pub(super) fn is_catching_up(&self) -> bool {
-        self.lanes.values().any(|lane| matches!(lane.fetch(), Fetch::Running(Pace::Prompt) | Fetch::Crowded(_)))
+        self.fetchers
+            .values()
+            .any(|fetcher| matches!(fetcher.fetch(), Fetch::Running(Pace::Prompt) | Fetch::Crowded(_)))
             || !self.starved.is_empty()
     }
 
     /// The budget's refusal, while a fetch waits for memory.
     pub(super) fn shortage(&self) -> Option<Error> {
-        self.lanes
+        self.fetchers
             .values()
-            .find_map(|lane| if let Fetch::Crowded(refusal) = lane.fetch() { Some(refusal) } else { None })
+            .find_map(|fetcher| if let Fetch::Crowded(refusal) = fetcher.fetch() { Some(refusal) } else { None })
     }
 
     /// Names a partition whose stored records have not come for this long.
@@ -277,7 +280,7 @@ impl Reader {
     pub(super) async fn peek(&mut self, room: Room) -> Result<Vec<Found>> {
         let leaders: BTreeSet<_> = self.routing.all().filter_map(|(_, cursor)| cursor.leader).collect();
         self.starved.retain(|place, _| self.routing.cursor(place).is_some_and(|cursor| cursor.leader.is_some()));
-        self.lanes.retain(|leader, _| leaders.contains(leader));
+        self.fetchers.retain(|leader, _| leaders.contains(leader));
         if leaders.is_empty() {
             // If all partitions are absent, no response will end it.
             self.end_hindrance_if_routed();
@@ -285,7 +288,7 @@ impl Reader {
 
         let mut page = Page { found: Vec::new(), room, turn: None };
         for leader in self.in_turn(leaders.into_iter().collect()) {
-            let fetch = self.lanes.entry(leader).or_default().fetch();
+            let fetch = self.fetchers.entry(leader).or_default().fetch();
             let next = match fetch {
                 Fetch::Idle => Ok(Some(Pace::Prompt)),
                 Fetch::Running(_) | Fetch::Crowded(_) => Ok(None),
@@ -298,7 +301,7 @@ impl Reader {
                 // The records before it come first.
                 Err(_) if !page.found.is_empty() => {}
                 Err(error) => {
-                    self.lanes.remove(&leader);
+                    self.fetchers.remove(&leader);
                     self.routing.forget(leader);
                     self.note(error)?;
                 }
@@ -333,7 +336,7 @@ impl Reader {
         });
         let request =
             FetchRequest::default().with_isolation_level(self.reads_committed().into()).with_topics(topics.collect());
-        self.lanes.entry(leader).or_default().start(&self.means, leader, request, pace, bytes_max);
+        self.fetchers.entry(leader).or_default().start(&self.means, leader, request, pace, bytes_max);
     }
 
     /// Returns the pace of the next fetch, if the response has no records left.

@@ -15,7 +15,7 @@ use thalweg_protocol::ErrorCode;
 use uuid::Uuid;
 
 use super::Place;
-use super::lane::Lane;
+use super::fetcher::LeaderFetcher;
 use crate::error::{Code, Result};
 
 /// Between two searches for a missing leader.
@@ -109,8 +109,8 @@ impl Routing {
         self.last_run = None;
     }
 
-    /// A leader that gains a partition loses its lane, whose fetch lacks it.
-    pub(super) async fn run(&mut self, client: &Client, lanes: &mut BTreeMap<i32, Lane>) -> Result<()> {
+    /// A leader that gains a partition loses its fetcher, whose fetch lacks it.
+    pub(super) async fn run(&mut self, client: &Client, fetchers: &mut BTreeMap<i32, LeaderFetcher>) -> Result<()> {
         let checks_all = !self.ids.is_empty() && self.last_check.is_none_or(|at| at.elapsed() >= LEADER_CHECK_INTERVAL);
         let names: BTreeSet<&str> = if checks_all {
             self.last_check = Some(Instant::now());
@@ -144,7 +144,7 @@ impl Routing {
             }
             for (leader, indexes) in topic.by_leader() {
                 outcome = self.look_up(&mut own_client, &topic, leader, &indexes).await.and(outcome);
-                handed_over = handed_over.and(self.hand_over(&topic.name, &indexes, leader, lanes));
+                handed_over = handed_over.and(self.hand_over(&topic.name, &indexes, leader, fetchers));
             }
         }
         handed_over?;
@@ -195,7 +195,13 @@ impl Routing {
         outcome
     }
 
-    fn hand_over(&mut self, topic: &str, indexes: &[i32], leader: i32, lanes: &mut BTreeMap<i32, Lane>) -> Result<()> {
+    fn hand_over(
+        &mut self,
+        topic: &str,
+        indexes: &[i32],
+        leader: i32,
+        fetchers: &mut BTreeMap<i32, LeaderFetcher>,
+    ) -> Result<()> {
         for index in indexes {
             let Some(cursor) = self.cursor_mut(&Place::new(topic, *index)) else {
                 return Err(Code::WrongState.because(format_args!(
@@ -204,7 +210,7 @@ impl Routing {
             };
             if cursor.leader.is_none() && cursor.position().is_some() {
                 cursor.leader = Some(leader);
-                lanes.remove(&leader);
+                fetchers.remove(&leader);
             }
         }
         Ok(())

@@ -35,12 +35,12 @@ const RATE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct Transfers<S> {
     site: S,
     counters: Cell<[Counters; 4]>,
-    uploads: Lane,
-    reads: Lane,
+    uploads: TransferQueue,
+    reads: TransferQueue,
 }
 
 /// The transfers of objects in one direction. They begin in the order of their arrival.
-struct Lane {
+struct TransferQueue {
     bytes_per_second: fn(&RemoteSettings) -> usize,
     rate: Mutex<Rate>,
     window: RefCell<Window>,
@@ -49,8 +49,8 @@ struct Lane {
     has_left: Notify,
 }
 
-/// A transfer's place in its lane's window.
-struct Place<'a>(&'a Lane);
+/// A transfer's place in its queue's window.
+struct Place<'a>(&'a TransferQueue);
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
@@ -59,7 +59,7 @@ impl Drop for Place<'_> {
     }
 }
 
-impl Lane {
+impl TransferQueue {
     fn new(width: usize, bytes_per_second: fn(&RemoteSettings) -> usize) -> Self {
         Self {
             bytes_per_second,
@@ -89,8 +89,8 @@ impl<S: Site> Transfers<S> {
         Self {
             site,
             counters: Cell::default(),
-            uploads: Lane::new(UPLOADS_AT_FIRST, |settings| settings.upload_bytes_per_second),
-            reads: Lane::new(Window::WIDTH_MAX, |settings| settings.read_bytes_per_second),
+            uploads: TransferQueue::new(UPLOADS_AT_FIRST, |settings| settings.upload_bytes_per_second),
+            reads: TransferQueue::new(Window::WIDTH_MAX, |settings| settings.read_bytes_per_second),
         }
     }
 
@@ -136,12 +136,12 @@ impl<S: Site> Transfers<S> {
         self.watch(operation, None, progress, work).await
     }
 
-    async fn await_turn<'a>(&self, lane: &'a Lane, size_bytes: usize) -> Option<Place<'a>> {
-        let place = if size_bytes > SMALL_BYTES_MAX { Some(lane.enter().await) } else { None };
+    async fn await_turn<'a>(&self, queue: &'a TransferQueue, size_bytes: usize) -> Option<Place<'a>> {
+        let place = if size_bytes > SMALL_BYTES_MAX { Some(queue.enter().await) } else { None };
 
-        let mut rate = lane.rate.lock().await;
+        let mut rate = queue.rate.lock().await;
         loop {
-            let bytes_per_second = (lane.bytes_per_second)(self.site.settings().service());
+            let bytes_per_second = (queue.bytes_per_second)(self.site.settings().service());
             match rate.try_spend(size_bytes, bytes_per_second, self.site.now()) {
                 Ok(()) => return place,
                 Err(wait) => self.site.sleep(wait.min(RATE_CHECK_INTERVAL)).await,
@@ -169,8 +169,8 @@ impl<S: Site> Transfers<S> {
         };
 
         let has_failed = outcome.as_ref().is_err_and(Error::is_passing);
-        if let Some(Place(lane)) = &place {
-            lane.window.borrow_mut().adapt(if has_failed { Flow::Congested } else { watch.flow() });
+        if let Some(Place(queue)) = &place {
+            queue.window.borrow_mut().adapt(if has_failed { Flow::Congested } else { watch.flow() });
         }
         self.count(operation, |counters| {
             counters.requests += 1;

@@ -10,8 +10,8 @@ use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_link::{
-    Entries, EpochEnd, Error, Fetched, GroupKind, Groups, Lane, Resource, Result, Setting, Settings, SettingsError,
-    SourceCluster, Subject, Wanted, answer,
+    Entries, EpochEnd, Error, FetchConnection, Fetched, GroupKind, Groups, Resource, Result, Setting, Settings,
+    SettingsError, SourceCluster, Subject, Wanted, answer,
 };
 use thalweg_messages::link::{End, FencedEnds, GroupOffsets, LinkReply, LinkRequest, RemoteRequest};
 use thalweg_messages::space::SpaceList;
@@ -36,7 +36,7 @@ pub(super) struct SimSource {
     pub(super) site: usize,
 }
 
-pub(super) struct SimLane {
+pub(super) struct SimFetchConnection {
     source: SimSource,
     broker: i32,
 }
@@ -128,7 +128,7 @@ impl SimSource {
 }
 
 impl SourceCluster for SimSource {
-    type Lane = SimLane;
+    type FetchConnection = SimFetchConnection;
 
     async fn topics(&self, names: Option<&[&str]>) -> Result<Vec<Topic>> {
         let image = self.image().await?;
@@ -214,8 +214,8 @@ impl SourceCluster for SimSource {
         }
     }
 
-    fn lane(&self, broker: i32) -> SimLane {
-        SimLane { source: self.clone(), broker }
+    fn fetch_connection(&self, broker: i32) -> SimFetchConnection {
+        SimFetchConnection { source: self.clone(), broker }
     }
 
     /// A site's own share group checks that its position only rises, so the site's rewinds do not see it.
@@ -305,7 +305,7 @@ async fn fetch(cores: &[SimCore], at: usize, (topic, index, offset, epoch): Aske
     }
 }
 
-impl Lane for SimLane {
+impl FetchConnection for SimFetchConnection {
     async fn fetch(&mut self, wanted: &[Wanted<'_>], _: usize, wait: Duration) -> Result<Vec<Fetched>> {
         let site = &self.source.asker;
         let skipped = if site.wire.fault == LinkFault::SkippedOffsets { 3 } else { 0 };

@@ -1,8 +1,8 @@
 //! One step of a search: the next matches of all partitions, in the order of their timestamps.
 //!
-//! Each partition is a lane with a queue of matches. A match is shown once no lane can have an earlier one, so a step
-//! reads the lanes that hold it up. A log can only be read forwards. Newest first, a lane therefore reads windows that
-//! grow while they have no match, each before the last one.
+//! Each partition has a queue of matches. A match is shown once no partition can have an earlier one, so a step
+//! reads the partitions that hold it up. A log can only be read forwards. Newest first, a partition therefore reads
+//! windows that grow while they have no match, each before the last one.
 //!
 //! **Invariant:** the steps of a search show each match once, wherever they end.
 
@@ -14,10 +14,10 @@ use super::sift::{Keep, Match, Read};
 use super::source::{Extent, Fetch, Want};
 use crate::limits::FETCH_BYTES;
 
-/// The matches that wait in all queues together, or one for each lane.
+/// The matches that wait in all queues together, or one for each partition.
 const QUEUED_MAX: usize = 512;
-const LANES_PER_ROUND_MAX: usize = 256;
-/// A lane fails after this many fetches without progress.
+const PARTITIONS_PER_ROUND_MAX: usize = 256;
+/// A partition fails after this many fetches without progress.
 const STRIKES_MAX: u8 = 5;
 /// A fetch asks for this much more than its estimate.
 const SLACK_BYTES: usize = 16 << 10;
@@ -34,7 +34,7 @@ pub(super) struct Bounds {
 
 pub(super) struct Step<T> {
     pub(super) matches: Vec<T>,
-    /// For each lane, the offsets that the next step must read.
+    /// For each partition, the offsets that the next step must read.
     pub(super) unread: Vec<Range<i64>>,
     /// Partitions, each with the reason that it could not be read.
     pub(super) failures: Vec<(i32, String)>,
@@ -42,7 +42,7 @@ pub(super) struct Step<T> {
     pub(super) is_finished: bool,
 }
 
-struct Lane<'a, T> {
+struct PartitionQueue<'a, T> {
     extent: &'a Extent,
     /// Without the offsets of the queue.
     unread: Range<i64>,
@@ -59,9 +59,9 @@ struct Lane<'a, T> {
 }
 
 struct Merge<'a, T> {
-    lanes: Vec<Lane<'a, T>>,
+    partitions: Vec<PartitionQueue<'a, T>>,
     is_backward: bool,
-    /// The matches that a lane may queue.
+    /// The matches that a partition may queue.
     keep: usize,
     /// The records and the bytes that were read, from which the size of a window follows.
     records: usize,
@@ -80,11 +80,21 @@ pub(super) async fn step<T>(
     let count = ranges.iter().filter(|range| !range.is_empty()).count().max(1);
     let (keep, span) =
         ((QUEUED_MAX / count).clamp(1, bounds.matches.max(1)), (2 * bounds.matches).div_ceil(count).max(1) as i64);
-    let lanes = extents.iter().zip(ranges).map(|(extent, unread)| {
+    let partitions = extents.iter().zip(ranges).map(|(extent, unread)| {
         let failure = extent.failure.clone();
-        Lane { extent, unread, queue: VecDeque::new(), frontier_ms: None, span, window: None, strikes: 0, failure }
+        PartitionQueue {
+            extent,
+            unread,
+            queue: VecDeque::new(),
+            frontier_ms: None,
+            span,
+            window: None,
+            strikes: 0,
+            failure,
+        }
     });
-    let mut merge = Merge { lanes: lanes.collect(), is_backward, keep, records: 0, bytes: 0, has_progressed: false };
+    let mut merge =
+        Merge { partitions: partitions.collect(), is_backward, keep, records: 0, bytes: 0, has_progressed: false };
     let mut matches = Vec::new();
     while matches.len() < bounds.matches {
         let blocking = merge.blocking();
@@ -102,9 +112,13 @@ pub(super) async fn step<T>(
     }
     Step {
         matches,
-        unread: merge.lanes.iter().map(|lane| lane.left(is_backward)).collect(),
-        is_finished: merge.lanes.iter().all(|lane| lane.queue.is_empty() && lane.is_done()),
-        failures: merge.lanes.into_iter().filter_map(|lane| Some((lane.extent.partition, lane.failure?))).collect(),
+        unread: merge.partitions.iter().map(|partition| partition.left(is_backward)).collect(),
+        is_finished: merge.partitions.iter().all(|partition| partition.queue.is_empty() && partition.is_done()),
+        failures: merge
+            .partitions
+            .into_iter()
+            .filter_map(|partition| Some((partition.extent.partition, partition.failure?)))
+            .collect(),
     }
 }
 
@@ -114,26 +128,31 @@ impl<T> Merge<'_, T> {
         if self.is_backward { timestamp_ms as i128 } else { -(timestamp_ms as i128) }
     }
 
-    /// The lane with the next match, and its rank.
+    /// The partition with the next match, and its rank.
     fn best(&self) -> Option<(usize, i128)> {
         let heads = self
-            .lanes
+            .partitions
             .iter()
             .enumerate()
-            .filter_map(|(index, lane)| Some((index, self.rank(lane.queue.front()?.timestamp_ms))));
+            .filter_map(|(index, partition)| Some((index, self.rank(partition.queue.front()?.timestamp_ms))));
         heads.max_by_key(|(index, rank)| (*rank, std::cmp::Reverse(*index)))
     }
 
     fn pop(&mut self) -> Option<T> {
         let (index, _) = self.best()?;
-        Some(self.lanes.get_mut(index)?.queue.pop_front()?.item)
+        Some(self.partitions.get_mut(index)?.queue.pop_front()?.item)
     }
 
-    /// The lanes that could have a match before the best one, the likeliest first.
+    /// The partitions that could have a match before the best one, the likeliest first.
     fn blocking(&self) -> Vec<usize> {
         let best = self.best().map(|(_, rank)| rank);
-        let open = self.lanes.iter().enumerate().filter(|(_, lane)| lane.queue.is_empty() && !lane.is_done());
-        let ranked = open.map(|(index, lane)| (lane.frontier_ms.map_or(i128::MAX, |time| self.rank(time)), index));
+        let open = self
+            .partitions
+            .iter()
+            .enumerate()
+            .filter(|(_, partition)| partition.queue.is_empty() && !partition.is_done());
+        let ranked =
+            open.map(|(index, partition)| (partition.frontier_ms.map_or(i128::MAX, |time| self.rank(time)), index));
         let mut ranked: Vec<_> = ranked.filter(|(rank, _)| Some(*rank) > best).collect();
         ranked.sort_by_key(|(rank, _)| std::cmp::Reverse(*rank));
         ranked.into_iter().map(|(_, index)| index).collect()
@@ -143,22 +162,23 @@ impl<T> Merge<'_, T> {
         self.bytes.checked_div(self.records).unwrap_or(256).max(1)
     }
 
-    /// One fetch: the first lane, and those of the others that can share its request.
+    /// One fetch: the first partition, and those of the others that can share its request.
     async fn read(&mut self, fetch: &impl Fetch<T>, blocking: &[usize]) {
         let (mut wants, mut first, mut room, record_bytes) = (Vec::new(), None, FETCH_BYTES, self.record_bytes());
         for index in blocking {
-            let Some(lane) = self.lanes.get_mut(*index).filter(|_| room > 0 && wants.len() < LANES_PER_ROUND_MAX)
+            let Some(partition) =
+                self.partitions.get_mut(*index).filter(|_| room > 0 && wants.len() < PARTITIONS_PER_ROUND_MAX)
             else {
                 break;
             };
-            let offsets = lane.wanted(self.is_backward);
-            let kind = (lane.extent.leader, offsets.start < lane.extent.stable);
+            let offsets = partition.wanted(self.is_backward);
+            let kind = (partition.extent.leader, offsets.start < partition.extent.stable);
             if *first.get_or_insert(kind) == kind {
-                let records = if self.is_backward { offsets.end - offsets.start } else { lane.span };
+                let records = if self.is_backward { offsets.end - offsets.start } else { partition.span };
                 let bytes =
                     usize::try_from(records).unwrap_or(usize::MAX).saturating_mul(record_bytes).min(FETCH_BYTES);
                 room = room.saturating_sub(bytes);
-                wants.push(Want { lane: *index, offsets, bytes_max: bytes + bytes / 8 + SLACK_BYTES });
+                wants.push(Want { slot: *index, offsets, bytes_max: bytes + bytes / 8 + SLACK_BYTES });
             }
         }
         let reads =
@@ -168,22 +188,23 @@ impl<T> Merge<'_, T> {
                 (self.records, self.bytes) = (self.records + read.records, self.bytes + read.bytes);
             }
             let span_max = (FETCH_BYTES * 3 / 4 / self.record_bytes()).max(1) as i64;
-            let Some(lane) = self.lanes.get_mut(want.lane) else { continue };
-            let (unread, frontier_ms) = (lane.unread.clone(), lane.frontier_ms.take());
+            let Some(partition) = self.partitions.get_mut(want.slot) else { continue };
+            let (unread, frontier_ms) = (partition.unread.clone(), partition.frontier_ms.take());
             match read {
-                Err(reason) => lane.failure = Some(reason),
-                Ok(read) if read.next == want.offsets.start => lane.strike(position == 0),
-                Ok(read) if self.is_backward => lane.take_backward(read, self.keep, span_max),
-                Ok(read) => lane.take_forward(read, span_max),
+                Err(reason) => partition.failure = Some(reason),
+                Ok(read) if read.next == want.offsets.start => partition.strike(position == 0),
+                Ok(read) if self.is_backward => partition.take_backward(read, self.keep, span_max),
+                Ok(read) => partition.take_forward(read, span_max),
             }
             // Windows start small in each step, so one that ended within a gap could take for ever to cross it.
-            self.has_progressed |= lane.unread != unread && (lane.frontier_ms.is_some() || lane.is_done());
-            lane.frontier_ms = lane.frontier_ms.or(frontier_ms);
+            self.has_progressed |=
+                partition.unread != unread && (partition.frontier_ms.is_some() || partition.is_done());
+            partition.frontier_ms = partition.frontier_ms.or(frontier_ms);
         }
     }
 }
 
-impl<T> Lane<'_, T> {
+impl<T> PartitionQueue<'_, T> {
     fn is_done(&self) -> bool {
         self.unread.is_empty() || self.failure.is_some()
     }

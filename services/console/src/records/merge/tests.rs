@@ -13,7 +13,7 @@ use super::{Bounds, step};
 use crate::records::sift::{Keep, Match, Read};
 use crate::records::source::{Extent, Fetch, Want};
 
-/// Timestamp, lane and offset.
+/// Timestamp, partition and offset.
 type Found = (i64, usize, i64);
 
 struct Logs {
@@ -30,7 +30,7 @@ impl Fetch<Found> for Logs {
         let read = |(position, want): (usize, &Want)| {
             let mut read = Read::at(want.offsets.start);
             let fitting = (want.bytes_max / self.record_bytes).min(room).max(usize::from(position == 0));
-            let log = &self.records[want.lane];
+            let log = &self.records[want.slot];
             let later = &log[log.partition_point(|((.., offset), _)| *offset < want.offsets.start)..];
             for (found @ (timestamp_ms, _, offset), matches) in later.iter().copied().take(fitting) {
                 (room, read.next) = (room.saturating_sub(1), (offset + 1).min(want.offsets.end));
@@ -53,13 +53,14 @@ impl Fetch<Found> for Logs {
 }
 
 fn generate(random: &mut StdRng) -> Logs {
-    let (lanes, share) = ([1, 3, 40, 700][random.random_range(0..4)], [0.002, 0.1, 1.0][random.random_range(0..3)]);
-    let mut records = vec![Vec::<(Found, bool)>::new(); lanes];
+    let (partitions, share) =
+        ([1, 3, 40, 700][random.random_range(0..4)], [0.002, 0.1, 1.0][random.random_range(0..3)]);
+    let mut records = vec![Vec::<(Found, bool)>::new(); partitions];
     for time in 0..random.random_range(0..1500) {
-        let lane = random.random_range(0..lanes).min(random.random_range(0..lanes));
+        let slot = random.random_range(0..partitions).min(random.random_range(0..partitions));
         let gap = if random.random_bool(0.01) { 1 << random.random_range(0..40) } else { 1 };
-        let offset = records[lane].last().map_or(0, |((.., offset), _)| offset + gap);
-        records[lane].push(((time, lane, offset), random.random_bool(share)));
+        let offset = records[slot].last().map_or(0, |((.., offset), _)| offset + gap);
+        records[slot].push(((time, slot, offset), random.random_bool(share)));
     }
     Logs { records, record_bytes: [10, 30_000, 2 << 20][random.random_range(0..3)], rounds: Cell::new(0) }
 }

@@ -12,7 +12,7 @@ use thalweg_protocol::ErrorCode;
 use thalweg_protocol::records::batches;
 
 use crate::limits::FETCH_BYTES;
-use crate::{Error, Fetched, Lane as _, Result, SourceCluster, Wanted, remote};
+use crate::{Error, FetchConnection as _, Fetched, Result, SourceCluster, Wanted, remote};
 
 /// A round fetches so often from each broker. The link's pace then decides when the next one begins.
 const FETCHES_PER_ROUND_MAX: usize = 8;
@@ -20,7 +20,7 @@ const FETCHES_PER_ROUND_MAX: usize = 8;
 pub(super) struct SourceLog<C: SourceCluster> {
     partitions: BTreeMap<i32, Followed>,
     /// By broker.
-    lanes: BTreeMap<i32, C::Lane>,
+    connections: BTreeMap<i32, C::FetchConnection>,
 }
 
 #[derive(Default)]
@@ -58,7 +58,7 @@ impl Followed {
 
 impl<C: SourceCluster> SourceLog<C> {
     pub(super) const fn new() -> Self {
-        Self { partitions: BTreeMap::new(), lanes: BTreeMap::new() }
+        Self { partitions: BTreeMap::new(), connections: BTreeMap::new() }
     }
 
     /// Reads towards the present ends. Afterwards [`Self::check_current`] tells whether it has reached them.
@@ -70,11 +70,11 @@ impl<C: SourceCluster> SourceLog<C> {
         let mut brokers: Vec<i32> = topic.partitions.iter().filter_map(|partition| partition.leader).collect();
         brokers.sort_unstable();
         brokers.dedup();
-        self.lanes.retain(|broker, _| brokers.contains(broker));
+        self.connections.retain(|broker, _| brokers.contains(broker));
 
         for broker in brokers {
             if let Err(error) = self.read_broker(source, &topic, broker).await {
-                self.lanes.remove(&broker);
+                self.connections.remove(&broker);
                 outcome = Err(error);
             }
         }
@@ -119,8 +119,8 @@ impl<C: SourceCluster> SourceLog<C> {
                 break;
             }
 
-            let lane = self.lanes.entry(broker).or_insert_with(|| source.lane(broker));
-            for fetched in lane.fetch(&wanted, FETCH_BYTES, Duration::ZERO).await? {
+            let connection = self.connections.entry(broker).or_insert_with(|| source.fetch_connection(broker));
+            for fetched in connection.fetch(&wanted, FETCH_BYTES, Duration::ZERO).await? {
                 let followed = wanted.get(fetched.at).and_then(|asked| self.partitions.get_mut(&asked.partition));
                 followed.ok_or_else(Error::unexpected_reply)?.add(&fetched)?;
             }

@@ -13,9 +13,9 @@ use uuid::Uuid;
 
 use super::kafka::Kafka;
 use crate::limits::LARGE_FETCH_BYTES;
-use crate::{Error, Fetched, Lane, Result, Wanted};
+use crate::{Error, FetchConnection, Fetched, Result, Wanted};
 
-pub(crate) struct KafkaLane {
+pub(crate) struct KafkaFetchConnection {
     cluster: Kafka,
     broker: i32,
     open: Option<Open>,
@@ -32,7 +32,7 @@ struct Open {
     slots: HashMap<(usize, i32), (usize, i64, Option<i32>)>,
 }
 
-impl KafkaLane {
+impl KafkaFetchConnection {
     pub(super) const fn new(cluster: Kafka, broker: i32) -> Self {
         Self { cluster, broker, open: None, round_trip: Duration::ZERO }
     }
@@ -120,7 +120,7 @@ impl Open {
     }
 }
 
-impl Lane for KafkaLane {
+impl FetchConnection for KafkaFetchConnection {
     async fn fetch(&mut self, wanted: &[Wanted<'_>], max_bytes: usize, wait: Duration) -> Result<Vec<Fetched>> {
         let mut open = match self.open.take().filter(|open| !open.connection.is_closed()) {
             Some(open) => open,

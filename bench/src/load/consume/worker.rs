@@ -17,7 +17,7 @@ use crate::load::recorder::Meter;
 use crate::load::shared::Shared;
 use crate::result::Role;
 
-/// How often a lane without partitions checks for new ones.
+/// How often a worker without partitions checks for new ones.
 const IDLE: Duration = Duration::from_millis(10);
 
 /// The settings of all consumers of one group.
@@ -32,7 +32,7 @@ pub(super) struct ConsumerSettings {
     pub(super) topics: Arc<[FetchedTopic]>,
 }
 
-pub(super) struct Lane {
+pub(super) struct FetchWorker {
     pub(super) shared: Arc<Shared>,
     pub(super) settings: ConsumerSettings,
     pub(super) peers: Arc<Peers>,
@@ -46,7 +46,7 @@ pub(super) struct Lane {
     committer: Option<Committer>,
     pub(super) moved: Moved,
     pub(super) drain: Option<Drain>,
-    /// The lanes that this one started for new leaders.
+    /// The workers that this one started for new leaders.
     pub(super) children: Vec<JoinHandle<()>>,
 }
 
@@ -56,7 +56,7 @@ struct InFlight {
     sent_ns: u64,
 }
 
-impl Lane {
+impl FetchWorker {
     pub(super) fn open(
         shared: Arc<Shared>,
         settings: ConsumerSettings,
@@ -92,14 +92,14 @@ impl Lane {
 
     pub(super) fn spawn(self) -> JoinHandle<()> {
         std::thread::spawn(move || {
-            let mut lane = self;
-            if let Err(error) = lane.run() {
-                lane.shared.fail(error.context(lane.description()));
+            let mut worker = self;
+            if let Err(error) = worker.run() {
+                worker.shared.fail(error.context(worker.description()));
             }
-            if lane.settings.role == Role::Tail {
-                lane.shared.arrivals.hide(lane.reading.hidden());
+            if worker.settings.role == Role::Tail {
+                worker.shared.arrivals.hide(worker.reading.hidden());
             }
-            for child in lane.children {
+            for child in worker.children {
                 let _ = child.join(); // The child has reported its own failure.
             }
         })
@@ -158,7 +158,7 @@ impl Lane {
         Ok(next)
     }
 
-    /// The positions that the current response has advanced, if this lane commits.
+    /// The positions that the current response has advanced, if this worker commits.
     fn uncommitted(&self) -> Vec<(Partition, i64)> {
         if self.committer.is_none() {
             return Vec::new();
@@ -176,7 +176,7 @@ impl Lane {
         Ok(Some(InFlight { correlation_id: self.fetcher.send(&request)?, sent_ns }))
     }
 
-    /// Takes over the partitions that have moved to this lane's leader.
+    /// Takes over the partitions that have moved to this worker's leader.
     fn take_over(&mut self) {
         for (partition, offset) in self.peers.take(self.leader) {
             self.add(partition, offset);
@@ -224,7 +224,7 @@ impl Lane {
     }
 }
 
-/// Whether the lane must stop waiting for the response in flight.
+/// Whether the worker must stop waiting for the response in flight.
 fn must_stop_waiting(shared: &Shared, role: Role, drain: Option<&Drain>) -> bool {
     match (role, drain) {
         (Role::Tail, Some(drain)) => shared.has_failed() || drain.is_late(),

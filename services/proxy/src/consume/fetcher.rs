@@ -51,7 +51,7 @@ pub(super) struct Response {
 /// The budget's refusal.
 struct NoRoom(Error);
 
-/// The parts of a reader that it shares with its lanes, or with other readers.
+/// The parts of a reader that it shares with its fetchers, or with other readers.
 pub(super) struct Means {
     pub(super) access: Rc<Access>,
     pub(super) unpacker: Rc<Unpacker>,
@@ -60,7 +60,7 @@ pub(super) struct Means {
 }
 
 #[derive(Default)]
-pub(super) struct Lane {
+pub(super) struct LeaderFetcher {
     shared: Rc<Shared>,
     task: Option<Task>,
 }
@@ -71,7 +71,7 @@ struct Shared {
     connection: RefCell<Option<Connection>>,
 }
 
-impl Lane {
+impl LeaderFetcher {
     pub(super) fn fetch(&self) -> Fetch {
         self.shared.fetch.borrow().clone()
     }

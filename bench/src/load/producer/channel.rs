@@ -27,7 +27,7 @@ pub(super) struct InFlight {
     ends_at: u64,
 }
 
-pub(super) struct Lane {
+pub(super) struct LeaderChannel {
     pub(super) broker: i32,
     pub(super) versions: Arc<Versions>,
     peer: String,
@@ -42,7 +42,7 @@ pub(super) struct Lane {
     in_flight: VecDeque<InFlight>,
 }
 
-impl Lane {
+impl LeaderChannel {
     pub(super) fn open(access: &Access, broker: i32, peer: &str) -> Result<Self> {
         let mut connection = access.open(peer, TIMEOUT)?;
         let versions = Arc::clone(connection.versions()?);

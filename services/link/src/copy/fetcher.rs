@@ -1,6 +1,6 @@
-//! Lanes: each fetches some partitions from one broker of the source, with one request in flight.
+//! Fetchers: each fetches some partitions from one broker of the source, with one request in flight.
 //!
-//! Over a long distance a record could wait a whole round trip for the next request. A lane that keeps up therefore
+//! Over a long distance a record could wait a whole round trip for the next request. A fetcher that keeps up therefore
 //! sends an echo half-way: a second fetch on another connection, for the partitions that have just had records.
 
 use std::cell::{Cell, RefCell};
@@ -21,13 +21,13 @@ use super::follow::Stream;
 use crate::limits::{
     ECHO_BYTES_MAX, ECHO_ROUND_TRIP_MIN, FETCH_BYTES, FETCH_WAIT, LARGE_FETCH_BYTES, PAUSED_LAG_INTERVAL,
 };
-use crate::share::{Meter, lane_of};
-use crate::{Lane, Site, SourceCluster as _};
+use crate::share::{Meter, fetcher_of};
+use crate::{FetchConnection, Site, SourceCluster as _};
 
 /// By the source's broker, and a number.
-pub(super) type Lanes = RefCell<BTreeMap<(i32, u64), (Rc<Riders>, Task)>>;
+pub(super) type Fetchers = RefCell<BTreeMap<(i32, u64), (Rc<Riders>, Task)>>;
 
-/// The partitions of a lane.
+/// The partitions of a fetcher.
 #[derive(Default)]
 pub(super) struct Riders {
     /// By Raft group.
@@ -68,17 +68,17 @@ impl Budget {
 }
 
 impl<S: Site> Copier<S> {
-    pub(super) fn join_lane(self: &Rc<Self>, broker: i32, stream: &Rc<Stream>) {
-        let mut lanes = self.lanes.borrow_mut();
-        let lane = lane_of(GroupId(stream.group()));
-        Limit::Lanes.count_if(|| lanes.contains_key(&(broker, lane)));
-        let (riders, _) = lanes.entry((broker, lane)).or_insert_with(|| {
+    pub(super) fn join_fetcher(self: &Rc<Self>, broker: i32, stream: &Rc<Stream>) {
+        let mut fetchers = self.fetchers.borrow_mut();
+        let fetcher = fetcher_of(GroupId(stream.group()));
+        Limit::Lanes.count_if(|| fetchers.contains_key(&(broker, fetcher)));
+        let (riders, _) = fetchers.entry((broker, fetcher)).or_insert_with(|| {
             let (riders, copier) = (Rc::<Riders>::default(), Rc::clone(self));
             let own = Rc::clone(&riders);
             let run = async move {
                 // Two connections take turns, because one that is late could never regain its place in the round.
                 let echoes = join(copier.run_echo(broker, &own), copier.run_echo(broker, &own));
-                join(copier.run_lane(broker, &own), echoes).await;
+                join(copier.run_fetcher(broker, &own), echoes).await;
             };
             (riders, Task::spawn(&self.run.site, run))
         });
@@ -86,26 +86,26 @@ impl<S: Site> Copier<S> {
         riders.joined.notify_one();
     }
 
-    async fn run_lane(&self, broker: i32, riders: &Riders) {
-        let (site, mut lane) = (&self.run.site, self.run.source.lane(broker));
+    async fn run_fetcher(&self, broker: i32, riders: &Riders) {
+        let (site, mut connection) = (&self.run.site, self.run.source.fetch_connection(broker));
         let (mut large, mut active) = (None, Vec::new());
         loop {
             riders.streams.borrow_mut().retain(|_, stream| stream.is_fetching());
             let streams: Vec<_> = riders.streams.borrow().values().cloned().collect();
             if streams.is_empty() {
-                (lane, large) = (self.run.source.lane(broker), None);
+                (connection, large) = (self.run.source.fetch_connection(broker), None);
                 riders.joined.notified().await;
                 continue;
             }
             for stream in &streams {
                 stream.await_drained().await;
             }
-            if !active.is_empty() && lane.round_trip() >= ECHO_ROUND_TRIP_MIN {
-                riders.echo.replace(Some((site.now() + lane.round_trip() / 2, active)));
+            if !active.is_empty() && connection.round_trip() >= ECHO_ROUND_TRIP_MIN {
+                riders.echo.replace(Some((site.now() + connection.round_trip() / 2, active)));
                 riders.echo_due.notify_one();
             }
             let max_bytes = self.budget.fetch_bytes(large.is_some());
-            let (bytes, with_records) = self.fetch(&mut lane, &streams, max_bytes, FETCH_WAIT).await;
+            let (bytes, with_records) = self.fetch(&mut connection, &streams, max_bytes, FETCH_WAIT).await;
             large = (bytes > FETCH_BYTES / 2).then(|| large.or_else(|| self.share.large())).flatten();
             let keeps_up = bytes < ECHO_BYTES_MAX && self.run.link.spec.bandwidth.is_none();
             active = if keeps_up { with_records } else { Vec::new() };
@@ -116,7 +116,7 @@ impl<S: Site> Copier<S> {
         }
     }
 
-    /// A low bandwidth can pause a lane for minutes. Its lag must still follow the source.
+    /// A low bandwidth can pause a fetcher for minutes. Its lag must still follow the source.
     async fn pause(&self, streams: &[Rc<Stream>], wait: Duration) {
         let site = &self.run.site;
         let watch = async {
@@ -150,25 +150,25 @@ impl<S: Site> Copier<S> {
     }
 
     async fn run_echo(&self, broker: i32, riders: &Riders) {
-        let (site, mut lane) = (&self.run.site, self.run.source.lane(broker));
+        let (site, mut connection) = (&self.run.site, self.run.source.fetch_connection(broker));
         loop {
             riders.echo_due.notified().await;
             let Some((due, streams)) = riders.echo.take() else { continue };
             site.sleep(due.saturating_duration_since(site.now())).await;
-            self.fetch(&mut lane, &streams, FETCH_BYTES, Duration::ZERO).await;
+            self.fetch(&mut connection, &streams, FETCH_BYTES, Duration::ZERO).await;
         }
     }
 
     /// Returns the size of the response, and the streams that it had records for.
     async fn fetch(
         &self,
-        lane: &mut impl Lane,
+        connection: &mut impl FetchConnection,
         streams: &[Rc<Stream>],
         max_bytes: usize,
         wait: Duration,
     ) -> (usize, Vec<Rc<Stream>>) {
         let wanted: Vec<_> = streams.iter().map(|stream| stream.wanted()).collect();
-        let fetched = match lane.fetch(&wanted, max_bytes, wait).await {
+        let fetched = match connection.fetch(&wanted, max_bytes, wait).await {
             Ok(fetched) => fetched,
             Err(error) => {
                 let reason = error.to_string();
