@@ -10,7 +10,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use thalweg_protocol::records::Record;
 
 use super::reader::Cursors;
-use super::{Config, Cursor, Leader, Notice, Origin, Reader, Selection, Start, Turn, no_offset};
+use super::{Config, Cursor, Leader, LeaderSession, Notice, Origin, Reader, Selection, Start, no_offset};
 use crate::fetch::{Fetcher, Position};
 use crate::group::{self, Change, Member};
 use crate::{Cluster, Result, block_on};
@@ -62,10 +62,14 @@ impl Consumer {
         self.follow_group()?;
         block_on(self.reader.route(&mut self.cluster))?;
         for id in self.reader.leaders.keys().copied().collect::<Vec<_>>() {
-            self.reader.with_leader(id, |turn| send(&self.cluster, id, turn.leader))?;
+            self.reader.with_leader(id, |leader_session| send(&self.cluster, id, leader_session.leader))?;
         }
         for id in self.await_responses(wait) {
-            if self.reader.with_leader(id, |turn| receive(turn, &mut visit))?.is_some_and(|flow| flow.is_break()) {
+            if self
+                .reader
+                .with_leader(id, |leader_session| receive(leader_session, &mut visit))?
+                .is_some_and(|flow| flow.is_break())
+            {
                 break;
             }
         }
@@ -163,16 +167,16 @@ fn send(cluster: &Cluster, id: i32, leader: &mut Leader<Link>) -> Result<()> {
 
 /// Reads the available bytes, and handles the response if it is complete.
 fn receive(
-    mut turn: Turn<'_, Link>,
+    mut leader_session: LeaderSession<'_, Link>,
     visit: &mut impl FnMut(Origin<'_>, &Record) -> ControlFlow<()>,
 ) -> Result<ControlFlow<()>> {
     let mut flow = ControlFlow::Continue(());
-    let Some(mut link) = turn.leader.connection.take() else { return Ok(flow) };
+    let Some(mut link) = leader_session.leader.connection.take() else { return Ok(flow) };
     if let Some(correlation_id) = link.read()? {
-        flow = turn.handle(&link.fetcher.view(correlation_id)?, visit)?;
+        flow = leader_session.handle(&link.fetcher.view(correlation_id)?, visit)?;
         link.fetcher.clear();
     }
-    turn.leader.connection = Some(link);
+    leader_session.leader.connection = Some(link);
     Ok(flow)
 }
 

@@ -19,7 +19,7 @@ pub use self::blocking::Consumer;
 pub use self::cursor::{Cursor, NoOffset};
 pub(crate) use self::leader::Leader;
 pub use self::lookup::{Lookups, Outcome};
-pub(crate) use self::reader::{Reader, Turn};
+pub(crate) use self::reader::{LeaderSession, Reader};
 use crate::fetch::FetchLimits;
 use crate::metadata::Topic;
 use crate::{Error, wall_clock};

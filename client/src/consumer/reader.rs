@@ -30,7 +30,7 @@ pub(crate) struct Reader<C> {
 pub(super) type Cursors = BTreeMap<Place, Cursor>;
 
 /// A leader's session, borrowed with the positions that its responses move.
-pub(crate) struct Turn<'a, C> {
+pub(crate) struct LeaderSession<'a, C> {
     pub(crate) leader: &'a mut Leader<C>,
     cursors: &'a mut Cursors,
 }
@@ -99,10 +99,10 @@ impl<C> Reader<C> {
     pub(crate) fn with_leader<T>(
         &mut self,
         id: i32,
-        operation: impl FnOnce(Turn<'_, C>) -> Result<T>,
+        operation: impl FnOnce(LeaderSession<'_, C>) -> Result<T>,
     ) -> Result<Option<T>> {
         let Some(leader) = self.leaders.get_mut(&id) else { return Ok(None) };
-        operation(Turn { leader, cursors: &mut self.cursors }).map(Some).or_else(|error| {
+        operation(LeaderSession { leader, cursors: &mut self.cursors }).map(Some).or_else(|error| {
             self.leaders.remove(&id);
             for cursor in self.cursors.values_mut() {
                 cursor.leader.take_if(|leader| *leader == id);
@@ -112,7 +112,7 @@ impl<C> Reader<C> {
     }
 }
 
-impl<C> Turn<'_, C> {
+impl<C> LeaderSession<'_, C> {
     /// Passes a response's records to `visit`. After a break, the other records are fetched again.
     pub(crate) fn handle(
         &mut self,

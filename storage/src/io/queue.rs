@@ -49,8 +49,8 @@ pub(super) struct WriteQueue {
     paced_until: Cell<Option<Instant>>,
 }
 
-/// A write in flight.
-pub(super) struct Turn<'a> {
+/// Admits one write, for as long as it is in flight.
+pub(super) struct WritePermit<'a> {
     /// Set for an urgent write.
     counted_in: Option<&'a Cell<usize>>,
     permit: Option<Permit>,
@@ -78,7 +78,7 @@ impl WriteQueue {
     }
 
     /// Counts an urgent write that starts at once.
-    pub(super) fn begin_urgent(&self, bytes: usize, now: Instant) -> Turn<'_> {
+    pub(super) fn begin_urgent(&self, bytes: usize, now: Instant) -> WritePermit<'_> {
         self.urgent_count.update(|count| count + 1);
         self.urgent_mean_bytes.update(|mean| mean - mean / MEAN_WRITES + bytes / MEAN_WRITES);
         if let Some(previous) = self.urgent_began.replace(Some(now))
@@ -87,7 +87,7 @@ impl WriteQueue {
             let distance = (now - previous).min(WINDOW_TIME_MAX);
             self.window_time.update(|mean| mean - mean / MEAN_WRITES as u32 + distance / MEAN_WRITES as u32);
         }
-        Turn { counted_in: Some(&self.urgent_count), permit: None }
+        WritePermit { counted_in: Some(&self.urgent_count), permit: None }
     }
 
     /// For a successful urgent write.
@@ -122,13 +122,13 @@ impl WriteQueue {
         window_bytes.clamp(1, self.background.total_bytes()).next_multiple_of(unit_bytes)
     }
 
-    pub(super) async fn admit(&self, bytes: usize, priority: Priority, now: Instant) -> Turn<'_> {
+    pub(super) async fn admit(&self, bytes: usize, priority: Priority, now: Instant) -> WritePermit<'_> {
         let (mut turn, permit) = match priority {
             Priority::Urgent => (self.begin_urgent(bytes, now), self.urgent.take(bytes)),
             Priority::Background => {
                 let factor_min = if self.urgent_count.get() > 0 { URGENT_FACTOR } else { 1 };
                 let factor = factor_min.max(self.background.total_bytes() / self.piece_bytes(now));
-                (Turn { counted_in: None, permit: None }, self.background.take(bytes * factor))
+                (WritePermit { counted_in: None, permit: None }, self.background.take(bytes * factor))
             }
         };
         turn.permit = Some(permit.await);
@@ -136,7 +136,7 @@ impl WriteQueue {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for WritePermit<'_> {
     fn drop(&mut self) {
         self.counted_in.iter().for_each(|urgent| urgent.update(|count| count - 1));
     }
@@ -148,7 +148,7 @@ mod tests {
 
     use super::*;
 
-    fn admitted(queue: &WriteQueue, bytes: usize, priority: Priority) -> Vec<Turn<'_>> {
+    fn admitted(queue: &WriteQueue, bytes: usize, priority: Priority) -> Vec<WritePermit<'_>> {
         (0..100).map_while(|_| queue.admit(bytes, priority, Instant::now()).now_or_never()).collect()
     }
 

@@ -26,7 +26,7 @@ pub(super) struct Intake<'a> {
 }
 
 /// The end of a frame's turn with its whole reservation.
-enum Turn {
+enum IntakeOutcome {
     Complete,
     /// The permit covers the delivered bytes.
     Parked(Permit),
@@ -97,13 +97,13 @@ impl<'a> Intake<'a> {
             let permit = self.admit().await;
             drop(parked.take());
             match self.take_turn().await? {
-                Turn::Complete => return Ok(permit),
-                Turn::Parked(delivered) => parked = Some(delivered),
+                IntakeOutcome::Complete => return Ok(permit),
+                IntakeOutcome::Parked(delivered) => parked = Some(delivered),
             }
         }
     }
 
-    async fn take_turn(&mut self) -> Result<Turn, Ended> {
+    async fn take_turn(&mut self) -> Result<IntakeOutcome, Ended> {
         self.frames.make_room(self.length.min(LARGE_FRAME_BYTES));
         self.take_arrived().await?;
 
@@ -112,7 +112,7 @@ impl<'a> Intake<'a> {
         while self.missing_bytes() > 0 {
             let is_in_the_way = waited >= SOCKET_LEASE && self.budget().is_awaited();
             if is_in_the_way && let Some(delivered) = self.park() {
-                return Ok(Turn::Parked(delivered));
+                return Ok(IntakeOutcome::Parked(delivered));
             }
 
             if waited >= SLOW_CLIENT_GRACE {
@@ -127,7 +127,7 @@ impl<'a> Intake<'a> {
             waited += self.await_more().await?;
             self.take_arrived().await?;
         }
-        Ok(Turn::Complete)
+        Ok(IntakeOutcome::Complete)
     }
 
     /// Returns the time that the client took. A pause of this core counts as one lease at most.

@@ -138,7 +138,7 @@ enum Edit {
 }
 
 /// The next edit of a user.
-struct Turn<'a> {
+struct UserEdit<'a> {
     /// The position of the user's change.
     position: usize,
     user: &'a str,
@@ -189,21 +189,21 @@ pub async fn alter(brokers: &mut impl Brokers, changes: &[Change]) -> Vec<Result
     let mut refusals = BTreeMap::<usize, thalweg_client::Error>::new();
     // A request may change only one credential of a user.
     for round in 0..MECHANISMS.len() {
-        let mut turns = Vec::new();
+        let mut user_edits = Vec::new();
         for (position, change) in changes.iter().enumerate() {
             if let Some((mechanism, edit)) = change.edits.get(round)
                 && !refusals.contains_key(&position)
             {
-                turns.push(Turn { position, user: &change.user, mechanism: *mechanism, edit });
+                user_edits.push(UserEdit { position, user: &change.user, mechanism: *mechanism, edit });
             }
         }
 
-        let mut pieces = Pieces::new(&turns, LIMITS);
+        let mut pieces = Pieces::new(&user_edits, LIMITS);
         while let Some(piece) = pieces.next_piece() {
             pieces.record(alter_piece(brokers, &piece).await);
         }
-        for (turn, outcome) in turns.iter().zip(pieces.into_outcomes()) {
-            refusals.extend(outcome.err().map(|error| (turn.position, error)));
+        for (user_edit, outcome) in user_edits.iter().zip(pieces.into_outcomes()) {
+            refusals.extend(outcome.err().map(|error| (user_edit.position, error)));
         }
     }
 
@@ -220,11 +220,11 @@ pub async fn alter(brokers: &mut impl Brokers, changes: &[Change]) -> Vec<Result
 
 async fn alter_piece(
     brokers: &mut impl Brokers,
-    turns: &[&Turn<'_>],
+    user_edits: &[&UserEdit<'_>],
 ) -> thalweg_client::Result<Vec<thalweg_client::Result<()>>> {
     let mut request = AlterUserScramCredentialsRequest::default();
-    for turn in turns {
-        match turn.edit {
+    for user_edit in user_edits {
+        match user_edit.edit {
             Edit::Set(upsertion) | Edit::Import(upsertion) => request.upsertions.push(upsertion.clone()),
             Edit::Delete(deletion) => request.deletions.push(deletion.clone()),
         }
@@ -232,12 +232,14 @@ async fn alter_piece(
     let results = brokers.call_controller(&request).await?.results;
 
     let by_user: BTreeMap<_, _> = results.iter().map(|result| (result.user.as_str(), result)).collect();
-    let outcomes = turns.iter().map(|turn| {
-        let what = match turn.edit {
-            Edit::Import(_) => format!("cannot import the {} keys of user `{}`", turn.mechanism.name(), turn.user),
-            Edit::Set(_) | Edit::Delete(_) => format!("cannot change user `{}`", turn.user),
+    let outcomes = user_edits.iter().map(|user_edit| {
+        let what = match user_edit.edit {
+            Edit::Import(_) => {
+                format!("cannot import the {} keys of user `{}`", user_edit.mechanism.name(), user_edit.user)
+            }
+            Edit::Set(_) | Edit::Delete(_) => format!("cannot change user `{}`", user_edit.user),
         };
-        let Some(result) = by_user.get(turn.user) else { return omitted(what) };
+        let Some(result) = by_user.get(user_edit.user) else { return omitted(what) };
         check_with_message(&what, result.error_code, result.error_message.as_deref())
     });
     Ok(outcomes.collect())

@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use super::access::Access;
 use super::fetcher::{Fetch, LeaderFetcher, Means, Pace, Response};
 use super::routing::Routing;
-use super::unpack::{Room, Turn, Unpacked, Wish};
+use super::unpack::{Room, UnpackGuard, Unpacked, Wish};
 use super::{Place, Positions};
 use crate::Proxy;
 use crate::budget::Held;
@@ -39,7 +39,7 @@ pub(super) struct Reader {
     /// From these moments on, the leaders have had records after the positions, and have sent none.
     starved: BTreeMap<Place, Instant>,
     /// Leaders and partitions take turns in coming first.
-    turn: usize,
+    guard: usize,
     /// The reason why some partition cannot be read, and the start of that.
     hindrance: Option<(Error, Instant)>,
     memory: Option<Held>,
@@ -49,7 +49,7 @@ pub(super) struct Reader {
 struct Page {
     found: Vec<Found>,
     room: Room,
-    turn: Option<Turn>,
+    guard: Option<UnpackGuard>,
 }
 
 /// A record that its consumer has not got yet.
@@ -78,7 +78,7 @@ impl Reader {
             routing: Routing::new(config),
             fetchers: BTreeMap::new(),
             starved: BTreeMap::new(),
-            turn: 0,
+            guard: 0,
             hindrance: None,
             memory: None,
         }
@@ -286,7 +286,7 @@ impl Reader {
             self.end_hindrance_if_routed();
         }
 
-        let mut page = Page { found: Vec::new(), room, turn: None };
+        let mut page = Page { found: Vec::new(), room, guard: None };
         for leader in self.in_turn(leaders.into_iter().collect()) {
             let fetch = self.fetchers.entry(leader).or_default().fetch();
             let next = match fetch {
@@ -307,13 +307,13 @@ impl Reader {
                 }
             }
         }
-        self.turn += usize::from(!page.found.is_empty());
+        self.guard += usize::from(!page.found.is_empty());
         Ok(page.found)
     }
 
     fn in_turn<T>(&self, mut all: Vec<T>) -> Vec<T> {
         // The hash keeps a regular pattern of polls from favouring one.
-        let first = (self.turn.wrapping_mul(0x9E37_79B9) >> 16).checked_rem(all.len());
+        let first = (self.guard.wrapping_mul(0x9E37_79B9) >> 16).checked_rem(all.len());
         all.rotate_left(first.unwrap_or(0));
         all
     }
@@ -427,7 +427,7 @@ impl Reader {
         let wish =
             Wish { from, room: page.room, is_page_empty: records_before == 0, read_committed: self.reads_committed() };
         let Unpacked { records, room, end } =
-            self.means.unpacker.unpack(&response.fetched, fetched, wish, &mut page.turn).await;
+            self.means.unpacker.unpack(&response.fetched, fetched, wish, &mut page.guard).await;
         page.room = room;
         page.found.extend(records.into_iter().map(|record| {
             let next = Position { offset: record.offset.0 + 1, epoch: None };

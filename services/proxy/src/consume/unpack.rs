@@ -40,34 +40,35 @@ pub(super) struct Unpacked {
 
 /// The worker serves one page at a time, because no budget pays for a page's records.
 pub(crate) struct Unpacker {
-    turn: Arc<Mutex<()>>,
+    guard: Arc<Mutex<()>>,
     worker: Workers,
 }
 
-pub(super) type Turn = OwnedMutexGuard<()>;
+/// The exclusive use of the worker.
+pub(super) type UnpackGuard = OwnedMutexGuard<()>;
 
 impl Unpacker {
     pub(crate) fn new() -> Self {
-        Self { turn: Arc::default(), worker: Workers::new(1) }
+        Self { guard: Arc::default(), worker: Workers::new(1) }
     }
 
-    /// `partition` is part of `response`. A page keeps its `turn`, and ends early if it has records and would have to
+    /// `partition` is part of `response`. A page keeps its `guard`, and ends early if it has records and would have to
     /// wait for one.
     pub(super) async fn unpack(
         &self,
         response: &Arc<Fetched>,
         partition: &FetchedPartition<'_>,
         wish: Wish,
-        turn: &mut Option<Turn>,
+        guard: &mut Option<UnpackGuard>,
     ) -> Unpacked {
         if wish.is_light(partition) {
             return wish.unpack(partition);
         }
-        if turn.is_none() {
-            let next = Arc::clone(&self.turn);
-            *turn = if wish.is_page_empty { Some(next.lock_owned().await) } else { next.try_lock_owned().ok() };
+        if guard.is_none() {
+            let next = Arc::clone(&self.guard);
+            *guard = if wish.is_page_empty { Some(next.lock_owned().await) } else { next.try_lock_owned().ok() };
         }
-        if wish.room.records == 0 || turn.is_none() {
+        if wish.room.records == 0 || guard.is_none() {
             return Unpacked { records: Vec::new(), room: Room { records: 0, ..wish.room }, end: Ok(wish.from) };
         }
 

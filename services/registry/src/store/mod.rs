@@ -20,7 +20,7 @@ use uuid::Uuid;
 use self::barrier::Barrier;
 use self::rival::Rivals;
 pub(crate) use self::writer::Appended;
-use self::writer::Turn;
+use self::writer::WriterState;
 use crate::limits::CALL_TIMEOUT;
 use crate::model::{IdGap, State};
 use crate::settings::RegistrySettings;
@@ -61,7 +61,7 @@ pub(crate) struct Store {
     is_wanted: AtomicBool,
     wakes: Notify,
     barrier: Barrier,
-    turn: tokio::sync::Mutex<Turn>,
+    writer_state: tokio::sync::Mutex<WriterState>,
     rivals: Rivals,
     /// The first half of this process's header values.
     incarnation: [u8; 8],
@@ -78,7 +78,7 @@ impl Store {
             is_wanted: AtomicBool::new(false),
             wakes: Notify::new(),
             barrier: Barrier::default(),
-            turn: Default::default(),
+            writer_state: Default::default(),
             rivals: Rivals::default(),
             incarnation: Uuid::new_v4().as_u64_pair().1.to_be_bytes(),
             state_bytes_max: broker.host().config().service::<RegistrySettings>().memory_bytes,

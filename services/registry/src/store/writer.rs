@@ -32,7 +32,7 @@ const STREAK_MAX: u64 = 8;
 const PAUSE: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
-pub(super) struct Turn {
+pub(super) struct WriterState {
     /// Counts this process's appends.
     appends: u64,
 }
@@ -40,7 +40,7 @@ pub(super) struct Turn {
 /// The right of one request on this node to append.
 pub(crate) struct Writer<'a> {
     store: &'a Store,
-    turn: MutexGuard<'a, Turn>,
+    writer_state: MutexGuard<'a, WriterState>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -74,7 +74,10 @@ fn too_large(why: impl std::fmt::Display) -> Error {
 impl Store {
     pub(crate) async fn writer(&self, deadline: Instant) -> Result<Writer<'_>> {
         let busy = |_| Code::Store.because("Earlier changes are still waiting. Nothing was changed; try again.");
-        Ok(Writer { store: self, turn: timeout_at(deadline.into(), self.turn.lock()).await.map_err(busy)? })
+        Ok(Writer {
+            store: self,
+            writer_state: timeout_at(deadline.into(), self.writer_state.lock()).await.map_err(busy)?,
+        })
     }
 }
 
@@ -82,7 +85,7 @@ impl Writer<'_> {
     /// Creates the topic if need be, and reads it to its end.
     pub(crate) async fn prepare(&mut self, deadline: Instant) -> Result<()> {
         let store = self.store;
-        if self.turn.appends % STREAK_MAX == STREAK_MAX - 1 && store.broker.host().image().brokers.len() > 1 {
+        if self.writer_state.appends % STREAK_MAX == STREAK_MAX - 1 && store.broker.host().image().brokers.len() > 1 {
             sleep(PAUSE).await;
         }
         loop {
@@ -165,8 +168,8 @@ impl Writer<'_> {
     }
 
     pub(crate) fn batch(&mut self, records: Vec<Encoded>) -> Batch {
-        self.turn.appends += 1;
-        Batch { records, mark: [self.store.incarnation, self.turn.appends.to_be_bytes()].concat() }
+        self.writer_state.appends += 1;
+        Batch { records, mark: [self.store.incarnation, self.writer_state.appends.to_be_bytes()].concat() }
     }
 
     /// Appends the last [`Self::batch`] directly after `base`. Sending it again is safe, because only one batch gets
@@ -192,7 +195,7 @@ impl Writer<'_> {
                     timeout(RETRY_BACKOFF, store.await_snapshot(|now| now.is_loaded && !now.is_at(base))).await
                     && (later.topic != base.topic || later.end > base.end || !may_be_stored)
                 {
-                    return Ok(if later.last_own == self.turn.appends {
+                    return Ok(if later.last_own == self.writer_state.appends {
                         Appended::Stored
                     } else {
                         Appended::Overtaken

@@ -79,9 +79,9 @@ struct Routine {
     retry_pause: Duration,
 }
 
-/// One holder's time with the token.
+/// Identifies one turn. The next turn replaces the token in the metadata, which fences this one.
 #[derive(Clone, Copy)]
-struct Turn {
+struct FencingToken {
     owner: u64,
     round: u64,
     token: Uuid,
@@ -219,8 +219,8 @@ impl<S: Site> Lead<S> {
             return self.note_end_of_cuts().await;
         }
 
-        let turn = self.begin().await?;
-        let (cut, point) = self.take_cut(turn, round::CUT_PATIENCE).await?;
+        let fencing = self.begin().await?;
+        let (cut, point) = self.take_cut(fencing, round::CUT_PATIENCE).await?;
         if let Some(name) = scheduled {
             let kept = self.keep(&cut, &point, name).await;
             if kept.is_ok() {
@@ -260,20 +260,20 @@ impl<S: Site> Lead<S> {
         self.shared.owner()
     }
 
-    async fn begin(&self) -> Result<Turn> {
+    async fn begin(&self) -> Result<FencingToken> {
         let (site, token) = (&self.shared.site, self.shared.site.unique_id());
         site.submit(vec![RemoteCommand::Begin { token, now_ms: site.date_ms().unsigned_abs() }.into()]).await?;
         let remote = site.image().remote.clone();
         if remote.restoring.is_some() {
             return Err(Error::Unavailable("a restore is in progress".to_owned()));
         }
-        let turn = Turn { owner: self.shared.owner()?, round: remote.round, token };
-        (remote.token == token).then_some(turn).ok_or_else(overtaken)
+        let fencing = FencingToken { owner: self.shared.owner()?, round: remote.round, token };
+        (remote.token == token).then_some(fencing).ok_or_else(overtaken)
     }
 
     /// Fails if another turn has begun.
-    async fn confirm(&self, turn: Turn) -> Result<()> {
-        (current_image(&self.shared).await?.remote.token == turn.token).then_some(()).ok_or_else(overtaken)
+    async fn confirm(&self, fencing: FencingToken) -> Result<()> {
+        (current_image(&self.shared).await?.remote.token == fencing.token).then_some(()).ok_or_else(overtaken)
     }
 
     async fn take_turn(&self) -> Result<MutexGuard<'_, ()>> {
@@ -293,8 +293,8 @@ impl<S: Site> Lead<S> {
     }
 
     /// Returns false if a folder with objects of the cut is read-only.
-    async fn hold(&self, turn: Turn, point: &Point) -> Result<bool> {
-        collect::holds::hold(&self.shared, turn, point).await
+    async fn hold(&self, fencing: FencingToken, point: &Point) -> Result<bool> {
+        collect::holds::hold(&self.shared, fencing, point).await
     }
 }
 

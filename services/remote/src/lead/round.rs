@@ -36,7 +36,7 @@ use self::draft::Draft;
 pub(super) use self::patience::{BACKUP_PATIENCE, CUT_PATIENCE};
 use self::patience::{Patience, Wait};
 use super::collect::Lineage;
-use super::{Lead, Turn, signs};
+use super::{FencingToken, Lead, signs};
 use crate::bucket::{File, Kind};
 use crate::limits::{POLL_INTERVAL, RETRY_MIN, SCAN_INTERVAL};
 use crate::point::{Catalog, Point};
@@ -53,32 +53,32 @@ const PAUSE_RENEWALS_MAX: usize = 150;
 /// The attempts at one cut.
 struct Round<'a, S> {
     lead: &'a Lead<S>,
-    turn: Turn,
+    fencing: FencingToken,
     patience: Patience,
 }
 
 impl<S: Site> Lead<S> {
     /// The caller holds the turn until it returns, so the objects of the catalogs stay.
-    pub(super) async fn take_cut(&self, turn: Turn, patience: Patience) -> Result<(File, Point)> {
+    pub(super) async fn take_cut(&self, fencing: FencingToken, patience: Patience) -> Result<(File, Point)> {
         let shared = &self.shared;
-        let has_rival = signs::check_not_behind(shared, turn.owner).await?;
-        shared.bucket.check_mark(turn.owner).await?;
+        let has_rival = signs::check_not_behind(shared, fencing.owner).await?;
+        shared.bucket.check_mark(fencing.owner).await?;
 
-        let mut point = Round { lead: self, turn, patience }.run().await?;
+        let mut point = Round { lead: self, fencing, patience }.run().await?;
         point.has_rival = has_rival;
 
         // A deposed leader's cut may lack objects, so it must not become the newest.
-        self.confirm(turn).await?;
-        let file = File::new(turn.owner, Kind::Cuts, turn.round);
+        self.confirm(fencing).await?;
+        let file = File::new(fencing.owner, Kind::Cuts, fencing.round);
         shared.write_point(&file, &point).await?;
 
-        self.announce(turn, &point).await?;
-        self.confirm(turn).await?;
+        self.announce(fencing, &point).await?;
+        self.confirm(fencing).await?;
         Ok((file, point))
     }
 
     /// Tells the operator and the other nodes about a cut that is in the store.
-    async fn announce(&self, turn: Turn, point: &Point) -> Result<()> {
+    async fn announce(&self, fencing: FencingToken, point: &Point) -> Result<()> {
         let shared = &self.shared;
         let earlier = shared.site.image().remote.cut;
         let whole_ms = match earlier {
@@ -97,7 +97,7 @@ impl<S: Site> Lead<S> {
             stale_partitions: point.lack_count(),
             oldest_ms: whole_ms,
         };
-        Ok(shared.site.submit(vec![RemoteCommand::NoteCut { token: turn.token, cut: Some(note) }.into()]).await?)
+        Ok(shared.site.submit(vec![RemoteCommand::NoteCut { token: fencing.token, cut: Some(note) }.into()]).await?)
     }
 
     /// Has a node make a catalog with the request `start`, and fetches it.
@@ -179,7 +179,7 @@ impl<S: Site> Round<'_, S> {
     /// The newest cut or backup that is intact, with its round.
     async fn previous(&self) -> Result<Option<(u64, Point)>> {
         let shared = &self.lead.shared;
-        let mut files = shared.bucket.cuts_and_backups(self.turn.owner).await?;
+        let mut files = shared.bucket.cuts_and_backups(self.fencing.owner).await?;
         shared.take_newest_intact(&mut files).await
     }
 
@@ -248,7 +248,7 @@ impl<S: Site> Round<'_, S> {
         }
 
         self.lead.show("uploading the records up to the cut");
-        let round = self.turn.round;
+        let round = self.fencing.round;
         let save =
             |node: &i32| self.lead.catalog_of(*node, round, NodeRequest::Save { round, ends: draft.ends(*node) });
         let catalogs = join_all(draft.nodes.iter().map(save)).await;

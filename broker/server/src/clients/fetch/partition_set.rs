@@ -52,12 +52,12 @@ impl Wanted {
 
 /// The order in which partitions are served. A partition that returned records goes last, as in Kafka. A busy partition
 /// thus starves no other, and a large batch eventually comes first.
-type Turn = u64;
+type ServeOrder = u64;
 
 #[derive(Debug)]
 struct Entry {
     wanted: Wanted,
-    turn: Turn,
+    order: ServeOrder,
     /// As of the last look.
     offsets: Offsets,
     /// As of the last response; unknown before it, and after an error.
@@ -75,13 +75,13 @@ pub type Outcomes = BTreeMap<usize, Outcome>;
 pub struct PartitionSet {
     entries: IndexMap<Key, Entry>,
     changes: Arc<Changes>,
-    changed: BTreeMap<Turn, usize>,
-    backlog: BTreeMap<Turn, (usize, Extent)>,
+    changed: BTreeMap<ServeOrder, usize>,
+    backlog: BTreeMap<ServeOrder, (usize, Extent)>,
     /// The sum of [`weight`] over the backlog.
     backlog_weight: u64,
     /// The partitions that the next response includes.
-    untold: BTreeMap<Turn, usize>,
-    next_turn: Turn,
+    untold: BTreeMap<ServeOrder, usize>,
+    next_order: ServeOrder,
 }
 
 /// An extent's part in the client's minimum size. Waiting cannot add to a read that is cut already.
@@ -104,16 +104,16 @@ impl PartitionSet {
 
     /// Adds a partition, or replaces its parameters.
     pub fn want(&mut self, key: Key, wanted: Wanted) {
-        let (place, turn) = (self.entries.entry(key), self.next_turn);
-        self.next_turn += 1;
+        let (place, order) = (self.entries.entry(key), self.next_order);
+        self.next_order += 1;
         let (slot, unknown) = (place.index(), Offsets::UNKNOWN);
-        let entry = place.or_insert(Entry { wanted, turn, offsets: unknown, told: unknown, served_up_to: None });
+        let entry = place.or_insert(Entry { wanted, order, offsets: unknown, told: unknown, served_up_to: None });
         let is_caught_up = entry.served_up_to == Some(KafkaOffset(wanted.fetch_offset))
             && wanted.current_leader_epoch == entry.wanted.current_leader_epoch
             && LeaderEpoch(wanted.last_fetched_epoch) == LeaderEpoch::NONE;
         entry.wanted = wanted;
         if is_caught_up {
-            self.changed.remove(&entry.turn);
+            self.changed.remove(&entry.order);
         } else {
             self.change(slot);
         }
@@ -122,7 +122,7 @@ impl PartitionSet {
     /// Removes a partition. Returns false if it was not here.
     pub fn forget(&mut self, key: &Key) -> bool {
         let Some((slot, _, entry)) = self.entries.swap_remove_full(key) else { return false };
-        self.unlist(entry.turn);
+        self.unlist(entry.order);
         // The last entry has taken the slot. Its next look renews its watch, which names the former slot.
         self.change(slot);
         self.shrink();
@@ -139,16 +139,16 @@ impl PartitionSet {
     /// Makes the next round look at a partition.
     pub fn change(&mut self, slot: usize) {
         let Some((_, entry)) = self.entries.get_index_mut(slot) else { return };
-        let turn = entry.turn;
+        let order = entry.order;
         entry.served_up_to = None;
-        self.unlist(turn);
-        self.changed.insert(turn, slot);
+        self.unlist(order);
+        self.changed.insert(order, slot);
     }
 
-    fn unlist(&mut self, turn: Turn) {
-        self.changed.remove(&turn);
-        self.untold.remove(&turn);
-        if let Some((_, extent)) = self.backlog.remove(&turn) {
+    fn unlist(&mut self, order: ServeOrder) {
+        self.changed.remove(&order);
+        self.untold.remove(&order);
+        if let Some((_, extent)) = self.backlog.remove(&order) {
             self.backlog_weight -= weight(&extent);
         }
     }
@@ -157,7 +157,7 @@ impl PartitionSet {
         self.entries.get_index(slot).map(|(key, entry)| (key, entry.wanted))
     }
 
-    /// The slots that need a look, in turn. They stay changed until [`Self::note`].
+    /// The slots that need a look, in serving order. They stay changed until [`Self::note`].
     pub fn changed(&mut self) -> Few<(usize, Option<ReadLimits>)> {
         self.changes.take().into_iter().for_each(|slot| self.change(slot));
         self.changed.values().map(|slot| (*slot, None)).collect()
@@ -173,7 +173,7 @@ impl PartitionSet {
         self.backlog.values().next().map_or(0, |(_, extent)| extent.memory_min_bytes())
     }
 
-    /// The slots of the backlog that fit a response, in turn.
+    /// The slots of the backlog that fit a response, in serving order.
     pub fn allot(&self, mut budget: ResponseBudget) -> Few<(usize, Option<ReadLimits>)> {
         let mut allotted = Few::new();
         for (slot, extent) in self.backlog.values() {
@@ -191,22 +191,22 @@ impl PartitionSet {
         let Some((_, entry)) = self.entries.get_index_mut(slot) else { return };
         entry.offsets = offsets;
         entry.served_up_to = if let Outcome::Records(records) = &outcome { Some(records.end) } else { None };
-        let (turn, mut is_news) = (entry.turn, entry.told != offsets);
-        self.unlist(turn);
+        let (order, mut is_news) = (entry.order, entry.told != offsets);
+        self.unlist(order);
         match outcome {
             Outcome::AtEnd => {}
             Outcome::Available(extent) => {
                 self.backlog_weight += weight(&extent);
-                self.backlog.insert(turn, (slot, extent));
+                self.backlog.insert(order, (slot, extent));
             }
             Outcome::Records(_) | Outcome::Failed(_) | Outcome::Diverged(..) | Outcome::Redirected(_) => {
                 is_news = true;
-                self.changed.insert(turn, slot);
+                self.changed.insert(order, slot);
                 outcomes.insert(slot, outcome);
             }
         }
         if is_news {
-            self.untold.insert(turn, slot);
+            self.untold.insert(order, slot);
         }
     }
 
@@ -223,10 +223,10 @@ impl PartitionSet {
         let is_ordinary = matches!(outcome, Outcome::AtEnd | Outcome::Records(_));
         entry.told = if is_ordinary { entry.offsets } else { Offsets::UNKNOWN };
         if matches!(outcome, Outcome::Records(_)) {
-            self.changed.remove(&entry.turn);
-            entry.turn = self.next_turn;
-            self.next_turn += 1;
-            self.changed.insert(entry.turn, slot);
+            self.changed.remove(&entry.order);
+            entry.order = self.next_order;
+            self.next_order += 1;
+            self.changed.insert(entry.order, slot);
         }
         Some((key, entry.offsets, outcome))
     }

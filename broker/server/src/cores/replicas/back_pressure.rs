@@ -20,19 +20,19 @@ pub(crate) struct Admission {
 }
 
 /// Keeps later requests from appending. A new producer's second batch must not pass the refusal of its first.
-pub(crate) struct Turn<'a> {
+pub(crate) struct AppendPermit<'a> {
     admission: &'a Admission,
     permit: Option<Permit>,
 }
 
-impl Turn<'_> {
+impl AppendPermit<'_> {
     /// False for a request that has given up.
     pub(crate) const fn is_granted(&self) -> bool {
         self.permit.is_some()
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for AppendPermit<'_> {
     fn drop(&mut self) {
         if !self.is_granted() {
             self.admission.refusing.update(|count| count - 1);
@@ -61,10 +61,10 @@ impl Admission {
     ///
     /// The wait also ends once the core leads none of the request's partitions. A hanging drive never makes room, and
     /// the producer must turn to the next leader.
-    pub(crate) async fn take_turn(&self, deadline: Instant, leads_any: impl Fn() -> bool) -> Turn<'_> {
+    pub(crate) async fn take_turn(&self, deadline: Instant, leads_any: impl Fn() -> bool) -> AppendPermit<'_> {
         let permit = unless_late(self.turn.take(1), deadline, leads_any).await;
         self.refusing.update(|count| count + usize::from(permit.is_none()));
-        Turn { admission: self, permit }
+        AppendPermit { admission: self, permit }
     }
 
     /// For the request that has the turn. It gives up as [`Self::take_turn`] does.

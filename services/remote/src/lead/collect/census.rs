@@ -13,16 +13,16 @@ use thalweg_service::cut::Terms;
 
 use super::releases::{Census, Counted, Knowledge, Lineage, PartitionId, Releases};
 use crate::Site;
-use crate::lead::{Lead, Turn};
+use crate::lead::{FencingToken, Lead};
 use crate::point::Catalog;
 
 /// Also returns the releases of the nodes' journals. The partitions of a node that does not answer are unknown.
-pub(super) async fn take<S: Site>(lead: &Lead<S>, turn: Turn) -> (Census, Releases) {
+pub(super) async fn take<S: Site>(lead: &Lead<S>, fencing: FencingToken) -> (Census, Releases) {
     let image = lead.shared.site.image();
-    let request = NodeRequest::Census { round: turn.round };
+    let request = NodeRequest::Census { round: fencing.round };
 
     let nodes = lead.shared.site.members().await.up;
-    let answers = join_all(nodes.iter().map(|node| lead.catalog_of(*node, turn.round, request.clone()))).await;
+    let answers = join_all(nodes.iter().map(|node| lead.catalog_of(*node, fencing.round, request.clone()))).await;
     let mut catalogs: Vec<_> = answers.into_iter().flatten().collect();
     let recorded: Vec<_> = catalogs.iter_mut().flat_map(|catalog| std::mem::take(&mut catalog.recorded)).collect();
     let census = assemble(&image, catalogs);

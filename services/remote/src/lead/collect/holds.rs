@@ -15,7 +15,7 @@ use super::sweep::Sweep;
 use super::tracer::Tracer;
 use super::unnamed::Review;
 use crate::layout::{File, Kind, folder_name, forgotten_path, mark_path, reviewed_path};
-use crate::lead::Turn;
+use crate::lead::FencingToken;
 use crate::node::Shared;
 use crate::point::Point;
 use crate::settings::RemoteSettings;
@@ -49,10 +49,10 @@ fn decode(file: &[u8]) -> Option<&[u8]> {
 /// Holds the cut's objects in other folders. Returns false if one of those folders is read-only.
 ///
 /// It skips an unreadable page. A restore has checked the cut, and gets here with one only if it accepts the loss.
-pub(in crate::lead) async fn hold<S: Site>(shared: &Shared<S>, turn: Turn, point: &Point) -> Result<bool> {
+pub(in crate::lead) async fn hold<S: Site>(shared: &Shared<S>, fencing: FencingToken, point: &Point) -> Result<bool> {
     let mut ids_by_folder = BTreeMap::<u64, Vec<u8>>::new();
     let mut note = |object: ObjectId| {
-        if object.owner != turn.owner {
+        if object.owner != fencing.owner {
             object.put(ids_by_folder.entry(object.owner).or_default());
         }
     };
@@ -63,7 +63,7 @@ pub(in crate::lead) async fn hold<S: Site>(shared: &Shared<S>, turn: Turn, point
 
     let mut are_writable = true;
     for (source, ids) in ids_by_folder {
-        are_writable &= write(shared, turn, source, ids.into()).await?;
+        are_writable &= write(shared, fencing, source, ids.into()).await?;
     }
     Ok(are_writable)
 }
@@ -93,11 +93,11 @@ pub(in crate::lead) async fn unprotected_folders<S: Site>(shared: &Shared<S>, po
 }
 
 /// Returns false if the source's folder is read-only.
-async fn write<S: Site>(shared: &Shared<S>, turn: Turn, source: u64, ids: Bytes) -> Result<bool> {
-    let hold = File { label: folder_name(turn.owner), ..File::new(source, Kind::Holds, turn.round) };
+async fn write<S: Site>(shared: &Shared<S>, fencing: FencingToken, source: u64, ids: Bytes) -> Result<bool> {
+    let hold = File { label: folder_name(fencing.owner), ..File::new(source, Kind::Holds, fencing.round) };
     match shared.bucket.put(&hold, encode(shared, ids.clone())).await {
         Err(Error::Denied(_)) => {
-            let need = File { label: folder_name(source), ..File::new(turn.owner, Kind::Needs, turn.round) };
+            let need = File { label: folder_name(source), ..File::new(fencing.owner, Kind::Needs, fencing.round) };
             shared.bucket.put(&need, encode(shared, ids)).await.map(|()| false)
         }
         written => written.map(|()| true),
@@ -155,7 +155,7 @@ async fn holds_on<S: Site>(shared: &Shared<S>, owner: u64) -> Result<Vec<File>> 
 
 /// Takes the objects out of this cluster's holds that have been unnamed for their time.
 pub(super) async fn shrink<S: Site>(sweep: &Sweep<'_, S>, review: &mut Review<'_>) -> Result<()> {
-    for source in other_folders(sweep.shared, sweep.turn.owner).await? {
+    for source in other_folders(sweep.shared, sweep.fencing.owner).await? {
         match shrink_in(sweep, source, review).await {
             Ok(()) | Err(Error::Denied(_)) => {}
             Err(error) => return Err(error),
@@ -165,12 +165,12 @@ pub(super) async fn shrink<S: Site>(sweep: &Sweep<'_, S>, review: &mut Review<'_
 }
 
 async fn shrink_in<S: Site>(sweep: &Sweep<'_, S>, source: u64, review: &mut Review<'_>) -> Result<()> {
-    let Sweep { shared, turn, .. } = *sweep;
+    let Sweep { shared, fencing, .. } = *sweep;
     let mut is_holder = false;
-    for (folder, kind, other) in [(turn.owner, Kind::Needs, source), (source, Kind::Holds, turn.owner)] {
+    for (folder, kind, other) in [(fencing.owner, Kind::Needs, source), (source, Kind::Holds, fencing.owner)] {
         let mut holds = files_about(shared, folder, kind, other).await?;
         // The marks do not include a later restore.
-        holds.retain(|hold| hold.round < turn.round);
+        holds.retain(|hold| hold.round < fencing.round);
         let Some(first) = holds.first() else { continue };
         is_holder = true;
 
@@ -187,7 +187,7 @@ async fn shrink_in<S: Site>(sweep: &Sweep<'_, S>, source: u64, review: &mut Revi
 
         sweep.check_marks_hold().await?;
         if !kept.is_empty() {
-            shared.bucket.put(&File { round: turn.round, ..first.clone() }, encode(shared, kept.into())).await?;
+            shared.bucket.put(&File { round: fencing.round, ..first.clone() }, encode(shared, kept.into())).await?;
         }
         shared.bucket.delete(&holds).await?;
     }

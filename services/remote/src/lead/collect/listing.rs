@@ -9,7 +9,7 @@ use super::sweep::Sweep;
 use super::unnamed::{Review, Unnamed};
 use super::{holds, setbacks};
 use crate::layout::{File, Kind, forgotten_path};
-use crate::lead::Turn;
+use crate::lead::FencingToken;
 use crate::node::Shared;
 use crate::settings::RemoteSettings;
 use crate::{Result, Site};
@@ -61,10 +61,10 @@ impl Listings {
         assert!(sweep.damage.is_none(), "the objects below an unreadable page would count as unnamed");
         let shared = sweep.shared;
         // This cluster is alive, whatever an operator has thought.
-        shared.bucket.delete([forgotten_path(sweep.turn.owner)]).await?;
+        shared.bucket.delete([forgotten_path(sweep.fencing.owner)]).await?;
 
         let mut review = self.unnamed.review(self.elapsed(shared), retention(shared));
-        let is_set_back = setbacks::has_unreviewed(shared, sweep.turn.owner).await?;
+        let is_set_back = setbacks::has_unreviewed(shared, sweep.fencing.owner).await?;
         review.keeps_all = is_set_back && !PlantedBug::CollectedUnnamed.is_planted();
 
         let findings = compare(sweep, &mut review).await?;
@@ -73,17 +73,17 @@ impl Listings {
         *self = Self { unnamed: review.waiting, ended_at: Some(shared.site.now()), is_wanted: false };
 
         report(shared, &findings).await;
-        self.save(shared, sweep.turn).await?;
+        self.save(shared, sweep.fencing).await?;
         sweep.check_marks_hold().await?;
-        crate::recovery::tidy_heads(shared, sweep.turn.owner, is_set_back).await?;
-        delete_unused_seeds(shared, sweep.turn).await?;
+        crate::recovery::tidy_heads(shared, sweep.fencing.owner, is_set_back).await?;
+        delete_unused_seeds(shared, sweep.fencing).await?;
         shrunk
     }
 
-    async fn save<S: Site>(&self, shared: &Shared<S>, turn: Turn) -> Result<()> {
-        let earlier = shared.bucket.files(turn.owner, Kind::Unnamed).await?;
+    async fn save<S: Site>(&self, shared: &Shared<S>, fencing: FencingToken) -> Result<()> {
+        let earlier = shared.bucket.files(fencing.owner, Kind::Unnamed).await?;
         if !self.unnamed.is_empty() {
-            let file = File::new(turn.owner, Kind::Unnamed, turn.round);
+            let file = File::new(fencing.owner, Kind::Unnamed, fencing.round);
             shared.bucket.put(&file, vec![self.unnamed.encode().into()]).await?;
         }
         shared.bucket.delete(&earlier).await
@@ -110,7 +110,7 @@ async fn compare<S: Site>(sweep: &mut Sweep<'_, S>, review: &mut Review<'_>) -> 
     let mut is_listed = vec![false; sweep.named.count()];
     let mut from = None;
     loop {
-        let page = sweep.shared.bucket.objects_page(sweep.turn.owner, from).await?;
+        let page = sweep.shared.bucket.objects_page(sweep.fencing.owner, from).await?;
         for object in page.objects {
             if let Some(is_listed) = sweep.named.position(object.id).and_then(|position| is_listed.get_mut(position)) {
                 *is_listed = true;
@@ -162,10 +162,10 @@ async fn report<S: Site>(shared: &Shared<S>, findings: &Findings) {
     shared.request_audits().await;
 }
 
-async fn delete_unused_seeds<S: Site>(shared: &Shared<S>, turn: Turn) -> Result<()> {
-    let mut seeds = shared.bucket.files(turn.owner, Kind::Seeds).await?;
+async fn delete_unused_seeds<S: Site>(shared: &Shared<S>, fencing: FencingToken) -> Result<()> {
+    let mut seeds = shared.bucket.files(fencing.owner, Kind::Seeds).await?;
     let image = shared.site.image();
     let origins = || image.topics.values().filter_map(|topic| topic.origin.as_ref());
-    seeds.retain(|seed| seed.round < turn.round && origins().all(|origin| origin.seed != seed.round));
+    seeds.retain(|seed| seed.round < fencing.round && origins().all(|origin| origin.seed != seed.round));
     shared.bucket.delete(&seeds).await
 }

@@ -33,7 +33,7 @@ use self::listing::Listings;
 pub(crate) use self::releases::Lineage;
 use self::releases::{Census, Judge, Releases, Verdict};
 use self::sweep::{Roots, Sweep};
-use super::{Lead, Turn, signs};
+use super::{FencingToken, Lead, signs};
 use crate::layout::{File, Kind};
 use crate::node::Shared;
 use crate::{Error, Result, Site};
@@ -86,7 +86,7 @@ impl Collector {
         let shared = &*lead.shared;
         shared.bucket.check_mark(self.owner).await?;
         signs::check_alone(shared, self.owner).await?;
-        let (turn, files) = self.take_roots(lead).await?;
+        let (fencing, files) = self.take_roots(lead).await?;
 
         let judge = Judge::new(&self.census, &BTreeSet::new());
         self.ripe.remove(&judge, Verdict::Void);
@@ -98,7 +98,7 @@ impl Collector {
             return Ok(());
         }
 
-        let roots = Roots { turn, census: &self.census, files: &files, fresh: &self.fresh };
+        let roots = Roots { fencing, census: &self.census, files: &files, fresh: &self.fresh };
         let mut sweep = Sweep::mark(shared, roots, &self.ripe).await?;
         sweep.delete_released(&mut self.ripe).await?;
 
@@ -116,13 +116,13 @@ impl Collector {
     /// Drops old cuts, takes a census, and returns the remaining cuts and backups.
     ///
     /// Cuts and restores copy names between lists and files. They need the turn, so no name is on its way meanwhile.
-    async fn take_roots<S: Site>(&mut self, lead: &Lead<S>) -> Result<(Turn, Vec<File>)> {
+    async fn take_roots<S: Site>(&mut self, lead: &Lead<S>) -> Result<(FencingToken, Vec<File>)> {
         let shared = &*lead.shared;
         let mut dropped = self.cuts.choose(shared, self.owner, &self.census).await?;
 
         let _exclusive = lead.turns.lock().await;
-        let turn = lead.begin().await?;
-        if turn.owner != self.owner {
+        let fencing = lead.begin().await?;
+        if fencing.owner != self.owner {
             return Err(Error::Moved);
         }
         // These precede the census, so a topic of theirs that it lacks has been deleted.
@@ -130,13 +130,13 @@ impl Collector {
         self.ripe.append(&mut lead.deleted_backups.0.borrow_mut());
         shared.bucket.delete(&dropped.files).await?;
 
-        let (mut census, recorded) = census::take(lead, turn).await;
+        let (mut census, recorded) = census::take(lead, fencing).await;
         let mut files = shared.bucket.files(self.owner, Kind::Cuts).await?;
         if files.is_empty() {
             shared.cut_ms.set(None);
         }
         files.extend(shared.bucket.files(self.owner, Kind::Backups).await?);
-        lead.confirm(turn).await?;
+        lead.confirm(fencing).await?;
         if Lineage::of(&shared.site.image()).has_recovery_after(census.lineage) {
             return Err(Error::Moved);
         }
@@ -148,6 +148,6 @@ impl Collector {
         self.fresh = recorded;
         census.succeed(std::mem::take(&mut self.census), &mut self.fresh);
         self.census = census;
-        Ok((turn, files))
+        Ok((fencing, files))
     }
 }

@@ -13,7 +13,7 @@ use super::marks::{Marks, MarksBuilder};
 use super::releases::{Census, Judge, Lineage, PartitionId, Releases, Verdict};
 use super::tracer::Tracer;
 use crate::layout::File;
-use crate::lead::{Turn, signs};
+use crate::lead::{FencingToken, signs};
 use crate::node::Shared;
 use crate::{Error, Result, Site};
 
@@ -25,7 +25,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3600);
 
 /// The roots of all names at one moment. Later lists name only their objects, and later uploads.
 pub(super) struct Roots<'a> {
-    pub(super) turn: Turn,
+    pub(super) fencing: FencingToken,
     pub(super) census: &'a Census,
     /// The cuts and the backups.
     pub(super) files: &'a [File],
@@ -35,7 +35,7 @@ pub(super) struct Roots<'a> {
 
 pub(super) struct Sweep<'a, S> {
     pub(super) shared: &'a Shared<S>,
-    pub(super) turn: Turn,
+    pub(super) fencing: FencingToken,
     /// The objects in this cluster's folder that a partition, a cut or a backup names.
     pub(super) named: Marks,
     /// The objects that stay for any other reason. They need not exist.
@@ -88,12 +88,12 @@ impl<S: Site> Marking<'_, S> {
 
 impl<'a, S: Site> Sweep<'a, S> {
     pub(super) async fn mark(shared: &'a Shared<S>, roots: Roots<'a>, ripe: &Releases) -> Result<Self> {
-        let Roots { turn, census, files, fresh } = roots;
+        let Roots { fencing, census, files, fresh } = roots;
         let mut marking = Marking {
-            owner: turn.owner,
+            owner: fencing.owner,
             tracer: Tracer::new(shared),
-            named: MarksBuilder::new(turn.round),
-            spared: MarksBuilder::new(turn.round),
+            named: MarksBuilder::new(fencing.round),
+            spared: MarksBuilder::new(fencing.round),
             damaged: BTreeSet::new(),
             damage: None,
         };
@@ -108,7 +108,7 @@ impl<'a, S: Site> Sweep<'a, S> {
         let mut spare = |object| spared.insert(object);
         census.unlisted.iter().copied().for_each(&mut spare);
         // A restore writes its hold, and then looks for its cut. So the holds are read after the cuts were listed.
-        let held_count = holds::visit_held(shared, turn.owner, &mut spare).await?;
+        let held_count = holds::visit_held(shared, fencing.owner, &mut spare).await?;
 
         let judge = Judge::new(census, &damaged);
         let waiting = ripe.all().iter().filter(|release| judge.verdict(release) == Verdict::Waits);
@@ -121,7 +121,7 @@ impl<'a, S: Site> Sweep<'a, S> {
         let pause = PAUSE_PER_EXTENT * (tracer.extent_count + held_count) as u32 + PAUSE_PER_FILE * files.len() as u32;
         Ok(Self {
             shared,
-            turn,
+            fencing,
             named: named.finish(),
             spared: spared.finish(),
             damage,
@@ -163,7 +163,7 @@ impl<'a, S: Site> Sweep<'a, S> {
 
     pub(super) async fn doom_unmarked(&mut self, objects: &[ObjectId]) -> Result<()> {
         for object in objects {
-            if object.owner == self.turn.owner && !self.is_marked(*object) {
+            if object.owner == self.fencing.owner && !self.is_marked(*object) {
                 self.doomed.insert(*object);
             }
             if self.doomed.len() >= DOOMED_MAX {
@@ -182,7 +182,7 @@ impl<'a, S: Site> Sweep<'a, S> {
 
         let doomed = std::mem::take(&mut self.doomed);
         for object in &doomed {
-            assert_eq!(object.owner, self.turn.owner, "{object} belongs to another cluster");
+            assert_eq!(object.owner, self.fencing.owner, "{object} belongs to another cluster");
             assert!(!self.is_marked(*object), "{object} is in use");
         }
         self.shared.bucket.delete(&doomed).await
@@ -190,10 +190,10 @@ impl<'a, S: Site> Sweep<'a, S> {
 
     /// Only a recovery, or another copy of the cluster, can name an object again.
     pub(super) async fn check_marks_hold(&self) -> Result<()> {
-        signs::check_alone(self.shared, self.turn.owner).await?;
+        signs::check_alone(self.shared, self.fencing.owner).await?;
 
         let image = crate::lead::current_image(self.shared).await?;
-        if image.remote.owner != Some(self.turn.owner) || Lineage::of(&image).has_recovery_after(self.lineage) {
+        if image.remote.owner != Some(self.fencing.owner) || Lineage::of(&image).has_recovery_after(self.lineage) {
             return Err(Error::Moved);
         }
         Ok(())

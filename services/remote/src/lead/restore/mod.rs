@@ -42,7 +42,7 @@ pub(crate) use self::search::list_cuts;
 use self::search::{Found, Search};
 pub(super) use self::wanted::{Scope, Wanted};
 use super::collect::holds::unprotected_folders;
-use super::{Lead, Turn};
+use super::{FencingToken, Lead};
 use crate::bucket::{File, Kind};
 use crate::point::Point;
 use crate::{Error, Result, Site};
@@ -67,7 +67,7 @@ impl<S: Site> Lead<S> {
         let consent = wanted.source.full_consent();
         let mut found_before = Some(found);
         let attempt = async || {
-            let turn = self.begin().await?;
+            let fencing = self.begin().await?;
             let mut found = match found_before.take() {
                 Some(found) => found,
                 None => search.newest().await?,
@@ -79,12 +79,12 @@ impl<S: Site> Lead<S> {
             }
             assert!(wanted.is_cluster() || found.point.records.is_empty(), "a topic's restore changes no ACL");
             self.check_coordinators(&found.point).await?;
-            if !self.hold(turn, &found.point).await? {
+            if !self.hold(fencing, &found.point).await? {
                 report.remarks.push(READ_ONLY_SOURCE.to_owned());
             }
             self.check_kept(&found.file).await?;
-            self.commit_seed(turn, found).await?;
-            Ok((turn.round, report))
+            self.commit_seed(fencing, found).await?;
+            Ok((fencing.round, report))
         };
         let (seed, mut report) = self.patiently(attempt).await?;
 
@@ -186,23 +186,23 @@ impl<S: Site> Lead<S> {
     }
 
     /// Writes the seed, and begins the restore in the metadata.
-    async fn commit_seed(&self, turn: Turn, found: Found) -> Result<()> {
+    async fn commit_seed(&self, fencing: FencingToken, found: Found) -> Result<()> {
         let Found { file, mut point, .. } = found;
         let shared = &self.shared;
         let site = &shared.site;
         if point.topics.iter().flat_map(|topic| &topic.partitions).any(|saved| !saved.open.is_empty()) {
-            let mut markers = ObjectWriter::new(shared.new_object(turn.owner), &site.keys());
+            let mut markers = ObjectWriter::new(shared.new_object(fencing.owner), &site.keys());
             for (index, saved) in point.topics.iter_mut().flat_map(|topic| topic.partitions.iter_mut().enumerate()) {
                 prepare::abort_open(saved, index, &mut markers, TimestampMs(point.taken_ms));
             }
             shared.bucket.put_object(markers).await?;
         }
-        shared.write_point(&File::new(turn.owner, Kind::Seeds, turn.round), &point).await?;
+        shared.write_point(&File::new(fencing.owner, Kind::Seeds, fencing.round), &point).await?;
 
         // The old cluster's producers may still be running, with their ids.
         let random = site.unique_id().as_u64_pair().1 % (OWN_PRODUCER_IDS.end - OWN_PRODUCER_IDS.start).unsigned_abs();
-        let producer_ids = (file.owner != turn.owner).then_some(OWN_PRODUCER_IDS.start + random.cast_signed());
-        let restore = || vec![RemoteCommand::Restore { token: turn.token, producer_ids }.into()];
+        let producer_ids = (file.owner != fencing.owner).then_some(OWN_PRODUCER_IDS.start + random.cast_signed());
+        let restore = || vec![RemoteCommand::Restore { token: fencing.token, producer_ids }.into()];
         self.jobs.forbid_cancelling();
         // The command may have been applied although its answer was lost.
         self.patiently(async || Ok(site.submit(restore()).await?)).await
