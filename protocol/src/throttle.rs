@@ -11,7 +11,7 @@ use crate::wire::Reader;
 
 /// The position of the field in a response.
 #[derive(Clone, Copy)]
-enum Place {
+enum FieldPosition {
     /// The position in the body.
     At(usize),
     /// After the list of APIs.
@@ -26,11 +26,11 @@ enum Place {
 /// such field.
 pub fn set_throttle_time(api: ApiKey, version: i16, frame: &Bytes, throttle_time_ms: i32) -> Option<Bytes> {
     let header = if api.response_header_version(version) >= 1 { 9 } else { 8 };
-    let position = match place(api, version)? {
-        Place::At(position) => header + position,
-        Place::AfterApis => header + 2 + apis_size(version, frame.get(header + 2..)?)?,
-        Place::Last => frame.len().checked_sub(4 + (header - 8)).filter(|position| *position >= header)?,
-        Place::BeforeEndpoints => return produce(version, frame, header, throttle_time_ms),
+    let position = match field_position(api, version)? {
+        FieldPosition::At(position) => header + position,
+        FieldPosition::AfterApis => header + 2 + apis_size(version, frame.get(header + 2..)?)?,
+        FieldPosition::Last => frame.len().checked_sub(4 + (header - 8)).filter(|position| *position >= header)?,
+        FieldPosition::BeforeEndpoints => return produce(version, frame, header, throttle_time_ms),
     };
     let mut changed = BytesMut::from(&frame[..]);
     changed.get_mut(position..position + 4)?.copy_from_slice(&throttle_time_ms.to_be_bytes());
@@ -40,32 +40,32 @@ pub fn set_throttle_time(api: ApiKey, version: i16, frame: &Bytes, throttle_time
 /// Reads `throttle_time_ms` from a response's body. `None` if the version lacks the field, and for Produce, whose
 /// callers take it from the decoded response.
 pub fn throttle_time_ms(api: ApiKey, version: i16, body: &[u8]) -> Option<i32> {
-    let position = match place(api, version)? {
-        Place::At(position) => position,
-        Place::AfterApis => 2 + apis_size(version, body.get(2..)?)?,
-        Place::Last => body.len().checked_sub(4 + usize::from(api.response_header_version(version) >= 1))?,
-        Place::BeforeEndpoints => return None,
+    let position = match field_position(api, version)? {
+        FieldPosition::At(position) => position,
+        FieldPosition::AfterApis => 2 + apis_size(version, body.get(2..)?)?,
+        FieldPosition::Last => body.len().checked_sub(4 + usize::from(api.response_header_version(version) >= 1))?,
+        FieldPosition::BeforeEndpoints => return None,
     };
     Some(i32::from_be_bytes(*body.get(position..)?.first_chunk()?))
 }
 
-fn place(api: ApiKey, version: i16) -> Option<Place> {
-    let (since, place) = match api {
-        ApiKey::Produce => (1, Place::BeforeEndpoints),
-        ApiKey::ApiVersions => (1, Place::AfterApis),
-        ApiKey::OffsetDelete => (0, Place::At(2)),
+fn field_position(api: ApiKey, version: i16) -> Option<FieldPosition> {
+    let (since, field_position) = match api {
+        ApiKey::Produce => (1, FieldPosition::BeforeEndpoints),
+        ApiKey::ApiVersions => (1, FieldPosition::AfterApis),
+        ApiKey::OffsetDelete => (0, FieldPosition::At(2)),
         ApiKey::CreateDelegationToken
         | ApiKey::RenewDelegationToken
         | ApiKey::ExpireDelegationToken
-        | ApiKey::DescribeDelegationToken => (0, Place::Last),
-        ApiKey::Metadata | ApiKey::OffsetCommit | ApiKey::OffsetFetch => (3, Place::At(0)),
-        ApiKey::ListOffsets | ApiKey::JoinGroup | ApiKey::OffsetForLeaderEpoch => (2, Place::At(0)),
+        | ApiKey::DescribeDelegationToken => (0, FieldPosition::Last),
+        ApiKey::Metadata | ApiKey::OffsetCommit | ApiKey::OffsetFetch => (3, FieldPosition::At(0)),
+        ApiKey::ListOffsets | ApiKey::JoinGroup | ApiKey::OffsetForLeaderEpoch => (2, FieldPosition::At(0)),
         ApiKey::FindCoordinator
         | ApiKey::Heartbeat
         | ApiKey::LeaveGroup
         | ApiKey::SyncGroup
         | ApiKey::DescribeGroups
-        | ApiKey::ListGroups => (1, Place::At(0)),
+        | ApiKey::ListGroups => (1, FieldPosition::At(0)),
         ApiKey::SaslHandshake
         | ApiKey::SaslAuthenticate
         | ApiKey::WriteTxnMarkers
@@ -79,9 +79,9 @@ fn place(api: ApiKey, version: i16) -> Option<Place> {
         | ApiKey::WriteShareGroupState
         | ApiKey::DeleteShareGroupState
         | ApiKey::ReadShareGroupStateSummary => return None,
-        _ => (0, Place::At(0)),
+        _ => (0, FieldPosition::At(0)),
     };
-    (version >= since).then_some(place)
+    (version >= since).then_some(field_position)
 }
 
 /// Bytes of the list of APIs in an ApiVersions response: its length, and three numbers each.

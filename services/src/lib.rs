@@ -7,6 +7,7 @@
 
 mod bind;
 pub mod cluster;
+mod connection_slots;
 pub mod cut;
 pub mod figures;
 pub mod files;
@@ -15,7 +16,6 @@ mod host;
 pub mod http;
 mod jobs;
 pub mod jwt;
-mod places;
 pub mod schemas;
 pub mod tasks;
 pub mod workers;
@@ -39,9 +39,9 @@ use tokio::sync::{mpsc, oneshot};
 pub use thalweg_client::http as http_client;
 
 pub use self::bind::bind;
+pub use self::connection_slots::{ConnectionSlot, ConnectionSlots, CountedStream, Occupant, Patience, Sockets};
 pub use self::host::{Credentials, Denial, Event, Host, Login};
 pub use self::jobs::{Job, Reply};
-pub use self::places::{Occupant, Patience, Place, Placed, Places, Sockets};
 
 /// The HTTP proxy's name as a service.
 pub const PROXY: &str = "proxy";

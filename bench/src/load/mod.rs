@@ -100,7 +100,7 @@ fn measure(
     let mut steps = shared.recorder.finish(ended_ns)?;
     consume::report_missing(&shared, &mut steps);
     if let Some(finished_ns) = shared.catch_up.finished_ns()
-        && let Some(step) = steps.get_mut(shared.plan.place(finished_ns).step)
+        && let Some(step) = steps.get_mut(shared.plan.position(finished_ns).step)
     {
         step.caught_up_s =
             Some(Duration::from_nanos(finished_ns.saturating_sub(shared.plan.measured_ns())).as_secs_f64());
@@ -168,8 +168,8 @@ fn watch(shared: &Shared, running: impl Fn(&Shared) -> bool, progress: &impl Fn(
         if now_ns < next_s * SECOND_NS {
             continue;
         }
-        let place = shared.plan.place(now_ns - SECOND_NS);
-        let phase = match (place.counted, place.step) {
+        let position = shared.plan.position(now_ns - SECOND_NS);
+        let phase = match (position.counted, position.step) {
             (true, 0) => "measuring".to_owned(),
             (true, step) => format!("measuring step {step}"),
             (false, 0) => "warm-up".to_owned(),

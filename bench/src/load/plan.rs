@@ -26,7 +26,7 @@ pub(crate) struct Plan {
 
 /// The step that a record or request belongs to, and whether it is measured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Place {
+pub(crate) struct StepPosition {
     pub(crate) step: usize,
     /// False during a warm-up and after the end.
     pub(crate) counted: bool,
@@ -57,20 +57,20 @@ impl Plan {
         self.step_plans.first().map_or(0, |first| first.measured_ns)
     }
 
-    /// The place of an event at this time.
-    pub(crate) fn place(&self, at_ns: u64) -> Place {
+    /// The position of an event at this time.
+    pub(crate) fn position(&self, at_ns: u64) -> StepPosition {
         let step = self.step_plans.partition_point(|step_plan| step_plan.ends_ns <= at_ns);
         match self.step_plans.get(step) {
-            Some(step_plan) => Place { step, counted: at_ns >= step_plan.measured_ns },
-            None => Place { step: self.step_plans.len().saturating_sub(1), counted: false },
+            Some(step_plan) => StepPosition { step, counted: at_ns >= step_plan.measured_ns },
+            None => StepPosition { step: self.step_plans.len().saturating_sub(1), counted: false },
         }
     }
 
-    /// The start and end of the period whose times have the same place as this one.
+    /// The start and end of the period whose times have the same position as this one.
     pub(crate) fn bounds(&self, at_ns: u64) -> (u64, u64) {
-        let place = self.place(at_ns);
-        match self.step_plans.get(place.step) {
-            Some(step_plan) if place.counted => (step_plan.measured_ns, step_plan.ends_ns),
+        let position = self.position(at_ns);
+        match self.step_plans.get(position.step) {
+            Some(step_plan) if position.counted => (step_plan.measured_ns, step_plan.ends_ns),
             Some(step_plan) if at_ns < step_plan.measured_ns => (step_plan.begins_ns, step_plan.measured_ns),
             _ => (self.ends_ns(), u64::MAX),
         }
@@ -97,11 +97,11 @@ mod tests {
         let scenario =
             Scenario { warmup_s: 5, settle_s: 2, duration_s: 10, produce: Some(produce), ..Scenario::default() };
         let plan = Plan::new(&scenario);
-        let place = |s: u64| {
-            let Place { step, counted } = plan.place(s * SECOND_NS);
+        let position = |s: u64| {
+            let StepPosition { step, counted } = plan.position(s * SECOND_NS);
             (step, counted)
         };
-        let seen = [0, 4, 5, 14, 15, 16, 17, 26, 27, 99].map(place);
+        let seen = [0, 4, 5, 14, 15, 16, 17, 26, 27, 99].map(position);
         let first = [(0, false), (0, false), (0, true), (0, true)];
         let second = [(1, false), (1, false), (1, true), (1, true), (1, false), (1, false)];
         assert_eq!(seen, [&first[..], &second[..]].concat().as_slice());
@@ -111,7 +111,7 @@ mod tests {
         for s in 0..40 {
             let (from, until) = plan.bounds(s * SECOND_NS);
             assert!((from..until).contains(&(s * SECOND_NS)));
-            assert_eq!(plan.place(from), plan.place(until - 1));
+            assert_eq!(plan.position(from), plan.position(until - 1));
         }
     }
 }

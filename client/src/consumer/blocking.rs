@@ -107,7 +107,7 @@ impl Consumer {
     pub fn mark_processed(&mut self) {
         if let Some(member) = &self.member {
             let cursors = self.reader.cursors.iter_mut();
-            member.store(cursors.filter_map(|(place, cursor)| Some((*place, cursor.take_progress()?))));
+            member.store(cursors.filter_map(|(key, cursor)| Some((*key, cursor.take_progress()?))));
         }
     }
 
@@ -131,9 +131,9 @@ impl Consumer {
         self.assigned_at = None;
         let Change::Assigned(assignment) = change else { return Ok(()) };
         self.assigned_at = Some(Instant::now());
-        for (place, committed) in assignment {
-            let cursor = Cursor::assigned(committed, self.released.remove(&place), &reader.config);
-            reader.cursors.insert(place, cursor.map_err(|_| no_offset(reader.topics.origin(place)))?);
+        for (key, committed) in assignment {
+            let cursor = Cursor::assigned(committed, self.released.remove(&key), &reader.config);
+            reader.cursors.insert(key, cursor.map_err(|_| no_offset(reader.topics.origin(key)))?);
         }
         Ok(())
     }

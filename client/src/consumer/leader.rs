@@ -11,7 +11,7 @@ use thalweg_protocol::{ErrorCode, FetchView, FetchedPartition, Request as _};
 use super::cursor::Ends;
 use super::lookup::check_partition;
 use super::reader::Cursors;
-use super::{Config, Origin, Place, no_offset};
+use super::{Config, Origin, PartitionKey, no_offset};
 use crate::error::unless_retriable;
 use crate::fetch::{FetchLimits, FetchedTopic, Reading, Session, Visit};
 use crate::metadata::known;
@@ -54,7 +54,7 @@ impl<C> Leader<C> {
         Some(self.next_fetch).filter(|until| *until > Instant::now())
     }
 
-    pub(super) fn add(&mut self, (topic, partition): Place, offset: i64, leader_epoch: Option<i32>) {
+    pub(super) fn add(&mut self, (topic, partition): PartitionKey, offset: i64, leader_epoch: Option<i32>) {
         let slot = self.session.add(topic, partition, offset);
         self.session.expect_leader_epoch(slot, leader_epoch);
         self.has_new_partitions = true;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use thalweg_protocol::ErrorCode;
 
-use super::{Config, Cursor, Origin, Place, no_offset};
+use super::{Config, Cursor, Origin, PartitionKey, no_offset};
 use crate::fetch::FetchedTopic;
 use crate::offsets::{self, Moment};
 use crate::{Brokers, Error, Result, check};
@@ -14,12 +14,12 @@ use crate::{Brokers, Error, Result, check};
 pub struct Lookups<'a> {
     topics: &'a [FetchedTopic],
     config: &'a Config,
-    pending: BTreeMap<Place, &'a mut Cursor>,
+    pending: BTreeMap<PartitionKey, &'a mut Cursor>,
 }
 
 /// One partition's result of a request.
 pub struct Outcome {
-    pub place: Place,
+    pub key: PartitionKey,
     /// From an offset that was out of range to its replacement, which may be lower.
     pub reset: Result<Option<Range<i64>>>,
 }
@@ -29,9 +29,9 @@ impl<'a> Lookups<'a> {
         Self { topics, config, pending: BTreeMap::new() }
     }
 
-    pub fn add(&mut self, place: Place, cursor: &'a mut Cursor) {
+    pub fn add(&mut self, key: PartitionKey, cursor: &'a mut Cursor) {
         if cursor.position().is_none() {
-            self.pending.insert(place, cursor);
+            self.pending.insert(key, cursor);
         }
     }
 
@@ -45,16 +45,16 @@ impl<'a> Lookups<'a> {
         let read_committed = self.config.limits.read_committed;
         let Some(moment) = self.next_moment() else { return Ok(Vec::new()) };
         let mut asked = BTreeMap::new();
-        for (place, cursor) in std::mem::take(&mut self.pending) {
+        for (key, cursor) in std::mem::take(&mut self.pending) {
             let cursors = if cursor.lookup(read_committed) == Some(moment) { &mut asked } else { &mut self.pending };
-            cursors.insert(place, cursor);
+            cursors.insert(key, cursor);
         }
-        let places: Vec<Place> = asked.keys().copied().collect();
+        let keys: Vec<PartitionKey> = asked.keys().copied().collect();
 
         let mut outcomes = Vec::new();
-        for (place, found) in offsets::positions_on_leader(brokers, leader, self.topics, &places, moment).await? {
-            let Some(cursor) = asked.remove(&place) else { continue };
-            let (topic, partition) = place;
+        for (key, found) in offsets::positions_on_leader(brokers, leader, self.topics, &keys, moment).await? {
+            let Some(cursor) = asked.remove(&key) else { continue };
+            let (topic, partition) = key;
             let origin = Origin { topic: self.topics.get(topic).map_or("", |topic| topic.name.as_str()), partition };
             let reset = match found {
                 // Only a search can find nothing.
@@ -63,9 +63,9 @@ impl<'a> Lookups<'a> {
                 Err(code) => check_partition(origin, code).map(|()| None),
             };
             if reset.is_ok() {
-                self.add(place, cursor);
+                self.add(key, cursor);
             }
-            outcomes.push(Outcome { place, reset });
+            outcomes.push(Outcome { key, reset });
         }
         Ok(outcomes)
     }

@@ -25,7 +25,7 @@ use crate::metadata::Topic;
 use crate::{Error, wall_clock};
 
 /// A partition: its topic's number, and its index.
-pub type Place = (usize, i32);
+pub type PartitionKey = (usize, i32);
 
 /// Selects topics.
 pub type Pattern = Arc<dyn Fn(&Topic) -> bool + Send + Sync>;

@@ -8,7 +8,7 @@ use thalweg_protocol::FetchView;
 use thalweg_protocol::records::Record;
 
 use super::topics::Topics;
-use super::{Config, Cursor, Leader, Notice, Origin, Place, Selection, Start};
+use super::{Config, Cursor, Leader, Notice, Origin, PartitionKey, Selection, Start};
 use crate::Result;
 
 /// `C` is the driver's connection to a leader. It is dropped with the leader's session.
@@ -27,7 +27,7 @@ pub(crate) struct Reader<C> {
 }
 
 /// The positions in all partitions.
-pub(super) type Cursors = BTreeMap<Place, Cursor>;
+pub(super) type Cursors = BTreeMap<PartitionKey, Cursor>;
 
 /// A leader's session, borrowed with the positions that its responses move.
 pub(crate) struct LeaderSession<'a, C> {
@@ -39,9 +39,9 @@ impl<C> Reader<C> {
     /// Without `start`, a group assigns the partitions and their offsets.
     pub(crate) fn new(selection: Selection, config: Config, start: Option<Start>) -> Self {
         let topics = Topics::new(selection);
-        let cursor = |place| Some((place, Cursor::new(start?, &config)));
+        let cursor = |key| Some((key, Cursor::new(start?, &config)));
         Self {
-            cursors: topics.first_places().into_iter().filter_map(cursor).collect(),
+            cursors: topics.first_keys().into_iter().filter_map(cursor).collect(),
             topics,
             config,
             leaders: BTreeMap::new(),
@@ -68,7 +68,7 @@ impl<C> Reader<C> {
     /// A partition that an open transaction keeps from [`Config::until`], with that transaction's first offset.
     pub(crate) fn awaited_transaction(&self) -> Option<(Origin<'_>, i64)> {
         let mut cursors = self.cursors.iter();
-        cursors.find_map(|(place, cursor)| Some((self.topics.origin(*place), cursor.awaited_transaction()?)))
+        cursors.find_map(|(key, cursor)| Some((self.topics.origin(*key), cursor.awaited_transaction()?)))
     }
 
     /// The next offset to read, once it is known.

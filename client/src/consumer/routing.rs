@@ -8,7 +8,7 @@ use std::time::Instant;
 use thalweg_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use thalweg_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest};
 
-use super::{Leader, Lookups, Notice, Outcome, Place, Reader};
+use super::{Leader, Lookups, Notice, Outcome, PartitionKey, Reader};
 use crate::error::unless_retriable;
 use crate::fetch::Position;
 use crate::metadata::known;
@@ -24,7 +24,7 @@ impl<C> Reader<C> {
         if Instant::now() < self.next_routing || topics.is_empty() {
             return Ok(());
         }
-        let mut by_leader: BTreeMap<i32, Vec<Place>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, Vec<PartitionKey>> = BTreeMap::new();
         for (number, topic) in self.look_up_topics(brokers, &topics).await? {
             for partition in topic.partitions {
                 if let Some(cursor) = self.cursors.get_mut(&(number, partition.index))
@@ -36,42 +36,42 @@ impl<C> Reader<C> {
                 }
             }
         }
-        for (leader, places) in by_leader {
-            unless_retriable(self.route_to(brokers, leader, places).await)?;
+        for (leader, keys) in by_leader {
+            unless_retriable(self.route_to(brokers, leader, keys).await)?;
         }
         self.next_routing = Instant::now() + self.config.retry_backoff;
         Ok(())
     }
 
-    async fn route_to(&mut self, brokers: &mut impl Brokers, id: i32, mut places: Vec<Place>) -> Result<()> {
-        self.look_up_offsets(brokers, id, &places).await?;
-        let unchecked = self.check_for_truncation(brokers, id, &places).await?;
-        places.retain(|place| !unchecked.contains(place));
+    async fn route_to(&mut self, brokers: &mut impl Brokers, id: i32, mut keys: Vec<PartitionKey>) -> Result<()> {
+        self.look_up_offsets(brokers, id, &keys).await?;
+        let unchecked = self.check_for_truncation(brokers, id, &keys).await?;
+        keys.retain(|key| !unchecked.contains(key));
         let leader = self.leaders.entry(id).or_insert_with(|| Leader::new(Arc::clone(&self.topics.all), &self.config));
-        for place in places {
-            if let Some(cursor) = self.cursors.get_mut(&place).filter(|cursor| !cursor.is_finished())
+        for key in keys {
+            if let Some(cursor) = self.cursors.get_mut(&key).filter(|cursor| !cursor.is_finished())
                 && let Some(position) = cursor.position()
             {
-                leader.add(place, position.offset, cursor.leader_epoch);
+                leader.add(key, position.offset, cursor.leader_epoch);
                 cursor.leader = Some(id);
             }
         }
         Ok(())
     }
 
-    async fn look_up_offsets(&mut self, brokers: &mut impl Brokers, leader: i32, places: &[Place]) -> Result<()> {
-        let wanted: BTreeSet<Place> = places.iter().copied().collect();
+    async fn look_up_offsets(&mut self, brokers: &mut impl Brokers, leader: i32, keys: &[PartitionKey]) -> Result<()> {
+        let wanted: BTreeSet<PartitionKey> = keys.iter().copied().collect();
         let mut lookups = Lookups::new(&self.topics.all, &self.config);
-        for (place, cursor) in &mut self.cursors {
-            if wanted.contains(place) {
-                lookups.add(*place, cursor);
+        for (key, cursor) in &mut self.cursors {
+            if wanted.contains(key) {
+                lookups.add(*key, cursor);
             }
         }
 
         while !lookups.is_done() {
-            for Outcome { place, reset } in lookups.step(brokers, leader).await? {
+            for Outcome { key, reset } in lookups.step(brokers, leader).await? {
                 if let Some(moved) = unless_retriable(reset)?.flatten() {
-                    let partition = self.topics.origin(place).to_string();
+                    let partition = self.topics.origin(key).to_string();
                     self.notices.push(Notice::OutOfRange { partition, from: moved.start, to: moved.end });
                 }
             }
@@ -85,18 +85,18 @@ impl<C> Reader<C> {
         &mut self,
         brokers: &mut impl Brokers,
         leader: i32,
-        places: &[Place],
-    ) -> Result<BTreeSet<Place>> {
+        keys: &[PartitionKey],
+    ) -> Result<BTreeSet<PartitionKey>> {
         let mut asked: BTreeMap<usize, Vec<OffsetForLeaderPartition>> = BTreeMap::new();
         let mut unchecked = BTreeSet::new();
-        for (place, cursor) in places.iter().filter_map(|place| self.cursors.get_key_value(place)) {
+        for (key, cursor) in keys.iter().filter_map(|key| self.cursors.get_key_value(key)) {
             if let Some((last, current)) = cursor.epoch_to_validate().zip(cursor.leader_epoch) {
-                let partition = OffsetForLeaderPartition::default().with_partition(place.1);
+                let partition = OffsetForLeaderPartition::default().with_partition(key.1);
                 asked
-                    .entry(place.0)
+                    .entry(key.0)
                     .or_default()
                     .push(partition.with_leader_epoch(last).with_current_leader_epoch(current));
-                unchecked.insert(*place);
+                unchecked.insert(*key);
             }
         }
         if unchecked.is_empty() {
@@ -115,13 +115,13 @@ impl<C> Reader<C> {
         for (topic, end) in
             response.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |end| (topic, end)))
         {
-            let Some(place) = self.topics.number_of(&topic.topic).map(|number| (number, end.partition)) else {
+            let Some(key) = self.topics.number_of(&topic.topic).map(|number| (number, end.partition)) else {
                 continue;
             };
-            let partition = self.topics.origin(place).to_string();
-            if unless_retriable(check(&partition, end.error_code))?.is_some() && unchecked.remove(&place) {
+            let partition = self.topics.origin(key).to_string();
+            if unless_retriable(check(&partition, end.error_code))?.is_some() && unchecked.remove(&key) {
                 let to = Position { offset: end.end_offset, epoch: known(end.leader_epoch) };
-                let from = self.cursors.get_mut(&place).and_then(|cursor| cursor.handle_epoch_end(to));
+                let from = self.cursors.get_mut(&key).and_then(|cursor| cursor.handle_epoch_end(to));
                 self.notices.extend(from.map(|from| Notice::Truncated { partition, from, to: to.offset }));
             }
         }

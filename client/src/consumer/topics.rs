@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;
 
-use super::{Cursor, Notice, Origin, Place, Reader, Selection, Start};
+use super::{Cursor, Notice, Origin, PartitionKey, Reader, Selection, Start};
 use crate::error::unless_retriable;
 use crate::fetch::FetchedTopic;
 use crate::metadata::Topic;
@@ -30,11 +30,11 @@ impl Topics {
     }
 
     /// The selected partitions at the start.
-    pub(super) fn first_places(&self) -> Vec<Place> {
-        self.selection.topics.iter().enumerate().flat_map(|(number, topic)| self.places(number, topic)).collect()
+    pub(super) fn first_keys(&self) -> Vec<PartitionKey> {
+        self.selection.topics.iter().enumerate().flat_map(|(number, topic)| self.keys(number, topic)).collect()
     }
 
-    fn places(&self, number: usize, topic: &Topic) -> impl Iterator<Item = Place> {
+    fn keys(&self, number: usize, topic: &Topic) -> impl Iterator<Item = PartitionKey> {
         let (only, indexes) = (&self.selection.partitions, topic.partitions.iter().map(|partition| partition.index));
         indexes.filter(|index| only.is_empty() || only.contains(index)).map(move |index| (number, index))
     }
@@ -43,7 +43,7 @@ impl Topics {
         self.all.iter().rposition(|topic| topic.name.as_str() == name).filter(|number| !self.deleted.contains(number))
     }
 
-    pub(super) fn origin(&self, (topic, partition): Place) -> Origin<'_> {
+    pub(super) fn origin(&self, (topic, partition): PartitionKey) -> Origin<'_> {
         Origin { topic: self.name(topic), partition }
     }
 
@@ -82,8 +82,8 @@ impl<C> Reader<C> {
                 }
                 _ => continue,
             };
-            for place in self.topics.places(number, &topic).filter(|_| !self.is_in_group) {
-                self.cursors.entry(place).or_insert_with(|| Cursor::new(Start::Beginning, &self.config));
+            for key in self.topics.keys(number, &topic).filter(|_| !self.is_in_group) {
+                self.cursors.entry(key).or_insert_with(|| Cursor::new(Start::Beginning, &self.config));
             }
         }
         if !added.is_empty() {

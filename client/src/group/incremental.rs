@@ -21,7 +21,7 @@ impl Membership {
         if self.member_id.is_empty() {
             self.member_id = text(&uuid_text(uuid::Uuid::new_v4().as_bytes()));
         }
-        let owned = self.by_topic(self.owned.iter().map(|place| (*place, place.1)));
+        let owned = self.by_topic(self.owned.iter().map(|key| (*key, key.1)));
         let owned =
             owned.map(|(topic, indexes)| TopicPartitions::default().with_topic_id(topic.id).with_partitions(indexes));
         let request = self

@@ -9,7 +9,7 @@ use thalweg_protocol::messages::{GroupId, TopicName};
 use thalweg_protocol::{ErrorCode, Request, StrBytes};
 
 use super::{Assignment, Change, Config, Protocol, TICK};
-use crate::consumer::Place;
+use crate::consumer::PartitionKey;
 use crate::coordinator::{self, Key};
 use crate::error::check_with_message;
 use crate::fetch::{FetchedTopic, Position};
@@ -25,10 +25,10 @@ pub(super) struct Membership {
     /// The generation or member epoch. `None` outside the group.
     pub(super) epoch: Option<i32>,
     /// The partitions that the group has last assigned.
-    pub(super) assigned: Vec<Place>,
+    pub(super) assigned: Vec<PartitionKey>,
     /// The partitions that the consumer reads.
-    pub(super) owned: Vec<Place>,
-    pub(super) uncommitted: BTreeMap<Place, Position>,
+    pub(super) owned: Vec<PartitionKey>,
+    pub(super) uncommitted: BTreeMap<PartitionKey, Position>,
     /// On the leader of a classic group: the partition counts that its assignment used, and their time.
     pub(super) assigned_from: Option<(BTreeMap<String, i32>, Instant)>,
     pub(super) next_heartbeat: Instant,
@@ -135,7 +135,7 @@ impl Membership {
     /// Groups the values of partitions by their topic.
     pub(super) fn by_topic<T>(
         &self,
-        values: impl Iterator<Item = (Place, T)>,
+        values: impl Iterator<Item = (PartitionKey, T)>,
     ) -> impl Iterator<Item = (&FetchedTopic, Vec<T>)> {
         let mut topics: BTreeMap<usize, Vec<T>> = BTreeMap::new();
         values.for_each(|((topic, _), value)| topics.entry(topic).or_default().push(value));
@@ -195,10 +195,10 @@ impl Membership {
         }
         let mut assignment = self.retry(Self::fetch_committed)?;
         // A commit can fail during a rebalance. A partition that stays with this member then continues without duplicates.
-        self.uncommitted.retain(|place, position| {
-            assignment.get(place).is_some_and(|committed| committed.is_none_or(|it| it.offset < position.offset))
+        self.uncommitted.retain(|key, position| {
+            assignment.get(key).is_some_and(|committed| committed.is_none_or(|it| it.offset < position.offset))
         });
-        assignment.extend(self.uncommitted.iter().map(|(place, position)| (*place, Some(*position))));
+        assignment.extend(self.uncommitted.iter().map(|(key, position)| (*key, Some(*position))));
         self.owned.clone_from(&self.assigned);
         self.phase = Phase::Stable;
         self.next_heartbeat = Instant::now();

@@ -23,7 +23,7 @@ pub use self::commits::Commit;
 pub use self::embedded::{Names, decode_assignment, decode_subscribed_topics};
 use self::membership::Membership;
 pub use self::participant::{Joined, Participant};
-use crate::consumer::Place;
+use crate::consumer::PartitionKey;
 use crate::fetch::{FetchedTopic, Position};
 use crate::{Cluster, Result};
 
@@ -72,7 +72,7 @@ impl Config {
 }
 
 /// A member's partitions, each with the offset to continue at, if it has one.
-pub(crate) type Assignment = BTreeMap<Place, Option<Position>>;
+pub(crate) type Assignment = BTreeMap<PartitionKey, Option<Position>>;
 
 pub(crate) enum Change {
     Revoked,
@@ -100,7 +100,7 @@ impl Member {
     }
 
     /// Sets positions for the next commit.
-    pub(crate) fn store(&self, positions: impl IntoIterator<Item = (Place, Position)>) {
+    pub(crate) fn store(&self, positions: impl IntoIterator<Item = (PartitionKey, Position)>) {
         let mut positions = positions.into_iter().peekable();
         // The lock is held during heartbeats.
         if positions.peek().is_some() {

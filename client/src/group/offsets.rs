@@ -10,11 +10,11 @@ use crate::{Error, Result};
 
 impl Membership {
     pub(super) fn fetch_committed(&mut self) -> Result<Assignment> {
-        let mut assignment: Assignment = self.assigned.iter().map(|place| (*place, None)).collect();
+        let mut assignment: Assignment = self.assigned.iter().map(|key| (*key, None)).collect();
         if assignment.is_empty() {
             return Ok(assignment);
         }
-        let partitions = self.by_topic(self.assigned.iter().map(|place| (*place, place.1)));
+        let partitions = self.by_topic(self.assigned.iter().map(|key| (*key, key.1)));
         let partitions = partitions.map(|(topic, indexes)| (topic.name.to_string(), indexes)).collect();
         let version = self.coordinator()?.versions()?.pick(ApiKey::OffsetFetch, 2..=FETCH_VERSION_STABLE)?;
         let request = commits::fetch_request(&partitions, version).with_group_id(self.group_id());

@@ -17,20 +17,20 @@ use crate::Result;
 pub(super) fn normalize(file: &File, names: &Names) -> Result<File> {
     let mut file = file.clone();
     let package = file.package().to_owned();
-    let place = Place { names, scope: &package };
+    let name_scope = NameScope { names, scope: &package };
     file.syntax = file.syntax.filter(|syntax| *syntax == "proto3");
     for imports in [&mut file.imports, &mut file.public_imports] {
         imports.sort();
         imports.dedup();
     }
-    place.options(&mut file.options);
-    place.scope(&mut file.scope)?;
+    name_scope.options(&mut file.options);
+    name_scope.scope(&mut file.scope)?;
     for service in &mut file.services {
-        place.options(&mut service.options);
+        name_scope.options(&mut service.options);
         for method in &mut service.methods {
-            place.options(&mut method.options);
-            method.request.message = place.qualified(&method.request.message)?;
-            method.response.message = place.qualified(&method.response.message)?;
+            name_scope.options(&mut method.options);
+            method.request.message = name_scope.qualified(&method.request.message)?;
+            method.response.message = name_scope.qualified(&method.response.message)?;
         }
     }
     Ok(file)
@@ -68,12 +68,12 @@ pub(super) fn without_extensions(file: &File) -> File {
 }
 
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct NameScope<'a> {
     names: &'a Names,
     scope: &'a str,
 }
 
-impl Place<'_> {
+impl NameScope<'_> {
     fn qualified(self, name: &str) -> Result<String> {
         self.names.need(self.scope, name).map(|(full, _)| format!(".{full}"))
     }
@@ -81,9 +81,12 @@ impl Place<'_> {
     fn scope(self, scope: &mut Scope) -> Result<()> {
         scope.messages.retain(|message| message.as_map_entry().is_none());
         for message in scope.messages.iter_mut().map(Arc::make_mut) {
-            Place { scope: &join(self.scope, &message.name), ..self }.message(message)?;
+            NameScope { scope: &join(self.scope, &message.name), ..self }.message(message)?;
         }
-        scope.enums.iter_mut().for_each(|one| Place { scope: &join(self.scope, &one.name), ..self }.enumeration(one));
+        scope
+            .enums
+            .iter_mut()
+            .for_each(|one| NameScope { scope: &join(self.scope, &one.name), ..self }.enumeration(one));
         let mut extends = IndexMap::<String, Vec<Field>>::new();
         for extend in scope.extends.drain(..).filter(|extend| !extend.fields.is_empty()) {
             extends.entry(self.qualified(&extend.extended)?).or_default().extend(extend.fields);

@@ -21,10 +21,10 @@ pub(super) fn to_descriptor(
     names: &Names,
     is_known: impl Fn(&str) -> bool,
 ) -> Result<FileProto> {
-    let place = Place { names, scope: file.package(), is_proto3: file.is_proto3() };
+    let descriptor_scope = DescriptorScope { names, scope: file.package(), is_proto3: file.is_proto3() };
     let known = |paths: &[String]| paths.iter().filter(|path| is_known(path)).cloned().collect::<Vec<_>>();
     let (plain, public) = (known(&file.imports), known(&file.public_imports));
-    let scope = place.scope(&file.scope)?;
+    let scope = descriptor_scope.scope(&file.scope)?;
     Ok(FileProto {
         name: name.to_owned(),
         package: file.package().to_owned(),
@@ -33,21 +33,21 @@ pub(super) fn to_descriptor(
         messages: scope.messages,
         enums: scope.enums,
         extensions: scope.extensions,
-        services: file.services.iter().map(|service| place.service(service)).collect(),
-        options: place.options("File", &file.options),
+        services: file.services.iter().map(|service| descriptor_scope.service(service)).collect(),
+        options: descriptor_scope.options("File", &file.options),
         weak_dependencies: Vec::new(),
         syntax: file.syntax.unwrap_or_default().to_owned(),
     })
 }
 
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct DescriptorScope<'a> {
     names: &'a Names,
     scope: &'a str,
     is_proto3: bool,
 }
 
-impl Place<'_> {
+impl DescriptorScope<'_> {
     fn options(self, owner: &str, options: &[Setting]) -> Vec<u8> {
         if options.is_empty() { Vec::new() } else { options::encode(&self.names.built_in, owner, options) }
     }
@@ -56,7 +56,7 @@ impl Place<'_> {
     fn scope(self, scope: &Scope) -> Result<MessageProto> {
         let mut proto = MessageProto::default();
         for message in &scope.messages {
-            proto.messages.push(Place { scope: &join(self.scope, &message.name), ..self }.message(message)?);
+            proto.messages.push(DescriptorScope { scope: &join(self.scope, &message.name), ..self }.message(message)?);
         }
         proto.enums = scope.enums.iter().map(|one| self.enumeration(one)).collect();
         for extend in &scope.extends {

@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::limits::SMALL_BODY_BYTES;
-use crate::places::{Occupant, lock};
+use crate::connection_slots::{Occupant, lock};
 
 /// The time for an evicted connection's task to drop its body.
 const RELEASE_TIME: Duration = Duration::from_millis(10);

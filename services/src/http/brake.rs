@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use ring::digest::{SHA256, digest};
 
-use crate::places::lock;
+use crate::connection_slots::lock;
 
 /// The attempts without a wait: for one user from an address, and for all users from it.
 const FREE_FOR_USER: u32 = 5;

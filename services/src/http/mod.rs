@@ -39,7 +39,7 @@ pub use self::limits::{BODY_TIME_MAX, Limits, SMALL_BODY_BYTES};
 pub use self::login::{LoginError, Logins};
 pub use self::tls::SharedTls;
 use crate::tasks::{spawn_local, unless};
-use crate::{Caller, Occupant, Place, Places};
+use crate::{Caller, ConnectionSlot, ConnectionSlots, Occupant};
 
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
@@ -84,16 +84,16 @@ impl Connection {
 
 pub struct HttpServer {
     socket: TcpListener,
-    places: Arc<Places>,
+    slots: Arc<ConnectionSlots>,
     hosts: HostCheck,
     load_balancers: LoadBalancers,
     tls: Option<SharedTls>,
 }
 
 impl HttpServer {
-    pub fn new(socket: TcpListener, places: &Arc<Places>, config: &Config, open_to: OpenTo) -> Self {
+    pub fn new(socket: TcpListener, slots: &Arc<ConnectionSlots>, config: &Config, open_to: OpenTo) -> Self {
         let hosts = HostCheck::new(config, open_to);
-        Self { socket, places: Arc::clone(places), hosts, load_balancers: config.load_balancers.clone(), tls: None }
+        Self { socket, slots: Arc::clone(slots), hosts, load_balancers: config.load_balancers.clone(), tls: None }
     }
 
     pub fn with_tls(self, tls: SharedTls) -> Self {
@@ -113,12 +113,12 @@ impl HttpServer {
                 }
             };
             // At the limit, further connections wait in the kernel's queue until a silent one gives way.
-            let place = server.places.take(S::LIMITS.patience).await;
+            let slot = server.slots.take(S::LIMITS.patience).await;
 
             let server = Rc::clone(&server);
             let site = Rc::clone(&site);
             spawn_local(async move {
-                if let Err(why) = server.converse(&site, stream, address, place).await {
+                if let Err(why) = server.converse(&site, stream, address, slot).await {
                     tracing::debug!(client = %address, why, "a connection to the {} failed", S::NAME);
                 }
             });
@@ -130,11 +130,11 @@ impl HttpServer {
         site: &Rc<S>,
         stream: TcpStream,
         mut address: SocketAddr,
-        place: Place,
+        slot: ConnectionSlot,
     ) -> Result<(), String> {
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
-        let occupant = place.occupant();
-        let mut stream = place.with(stream);
+        let occupant = slot.occupant();
+        let mut stream = slot.with(stream);
         if self.load_balancers.sends_header(S::NAME, address.ip()) {
             address = load_balancer::find_client(&mut stream, address).await.map_err(|error| error.to_string())?;
         }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::limits::HANDSHAKE_TIME_MAX;
-use crate::{Broker, Caller, Event, Placed};
+use crate::{Broker, Caller, CountedStream, Event};
 
 pub struct SharedTls {
     pub broker: Broker,
@@ -22,7 +22,7 @@ pub struct SharedTls {
 pub(super) async fn secure(
     shared: Option<&SharedTls>,
     service: &str,
-    stream: Placed<TcpStream>,
+    stream: CountedStream<TcpStream>,
     address: SocketAddr,
 ) -> Result<(Box<dyn Stream>, Caller), String> {
     let anonymous = Caller { principal: Principal::anonymous(), address };

@@ -41,7 +41,7 @@ pub(super) struct Scrubber {
     budget: Cell<ScrubBudget>,
     closing: Signal,
     /// The segment that was read last; none before the first.
-    last: Cell<Option<Place>>,
+    last: Cell<Option<SegmentKey>>,
     /// Negative while the scrub is ahead of its pace.
     due_bytes: Cell<f64>,
     read_bytes: Cell<u64>,
@@ -64,7 +64,7 @@ impl Scrubber {
 }
 
 /// A segment.
-type Place = (GroupId, KafkaOffset);
+type SegmentKey = (GroupId, KafkaOffset);
 
 impl Store {
     pub fn set_scrub_budget(&self, budget: ScrubBudget) {
@@ -169,7 +169,7 @@ impl Store {
         None
     }
 
-    fn segment_after(&self, last: Place) -> Option<(LogRef, KafkaOffset)> {
+    fn segment_after(&self, last: SegmentKey) -> Option<(LogRef, KafkaOffset)> {
         let groups = &self.inner.scrubber.stock.borrow().groups;
         let passed = groups.partition_point(|group| *group < last.0);
         groups.iter().skip(passed).find_map(|group| {

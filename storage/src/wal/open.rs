@@ -12,7 +12,7 @@ use super::file::{WalFile, file_number};
 use super::filler::ZERO_PIECE_BYTES;
 use super::frame::frames;
 use super::recovery::{Decision, Later, decide};
-use super::replay::{Place, Replay};
+use super::replay::{BlockLocation, Replay};
 use super::scan::{Block, Evidence, Scanner, classify, find_evidence};
 use super::state::{Beginning, Sealed, State};
 use super::unconfirmed::Unconfirmed;
@@ -247,7 +247,7 @@ impl Walk<'_> {
             };
             match (decide(here, evidence.later), found) {
                 (Decision::Accept, Ok(block)) => {
-                    self.replay.block(&block, Place { file: &file.path, position })?;
+                    self.replay.block(&block, BlockLocation { file: &file.path, position })?;
                     position += block.header.size_bytes() as u64;
                     last_sequence = last_sequence.max(WalSequence(block.header.last_sequence));
                     self.expected += 1;

@@ -13,12 +13,12 @@ use crate::types::WalSequence;
 
 /// A block's file and position.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place<'a> {
+pub(crate) struct BlockLocation<'a> {
     pub(crate) file: &'a Path,
     pub(crate) position: u64,
 }
 
-impl Place<'_> {
+impl BlockLocation<'_> {
     pub(super) fn malformed(&self, problem: impl Into<String>) -> StorageError {
         StorageError::WalMalformed { file: self.file.to_path_buf(), position: self.position, problem: problem.into() }
     }
@@ -46,44 +46,49 @@ impl<'a> Replay<'a> {
     }
 
     /// Takes the next block.
-    pub(crate) fn block(&mut self, block: &Block, place: Place<'_>) -> Result<(), StorageError> {
+    pub(crate) fn block(&mut self, block: &Block, location: BlockLocation<'_>) -> Result<(), StorageError> {
         if block.header.frames == 0 {
             return Ok(()); // a closing mark, or padding
         }
         let mut sequence = WalSequence(block.header.first_sequence);
-        self.check_begin(sequence, place)?;
+        self.check_begin(sequence, location)?;
         let mut count = 0;
         for frame in frames(&block.payload) {
-            let frame = frame.map_err(|problem| place.malformed(problem))?;
+            let frame = frame.map_err(|problem| location.malformed(problem))?;
             if count > 0 && frame.kind.starts() {
                 sequence = sequence.next();
             }
-            self.frame(sequence, frame, place)?;
+            self.frame(sequence, frame, location)?;
             count += 1;
         }
         if count != block.header.frames || sequence.0 != block.header.last_sequence {
             let problem = format!("{count} frames up to record {sequence} do not match the block header");
-            return Err(place.malformed(problem));
+            return Err(location.malformed(problem));
         }
         Ok(())
     }
 
     /// Checks that sequences are consecutive. A gap is allowed below the checkpoint, which may cover records that never
     /// became durable here.
-    fn check_begin(&self, first: WalSequence, place: Place<'_>) -> Result<(), StorageError> {
+    fn check_begin(&self, first: WalSequence, location: BlockLocation<'_>) -> Result<(), StorageError> {
         let expected = self.last.map_or(WalSequence(1), WalSequence::next);
         let covered = self.from.next();
         if first > expected.max(covered) {
-            let (file, first_missing) = (place.file.to_path_buf(), expected.max(covered));
+            let (file, first_missing) = (location.file.to_path_buf(), expected.max(covered));
             return Err(StorageError::WalGap { file, first_missing, last_missing: first.previous() });
         }
         match self.last {
-            Some(_) if first < expected => Err(place.malformed(format!("duplicate record {first}"))),
+            Some(_) if first < expected => Err(location.malformed(format!("duplicate record {first}"))),
             _ => Ok(()),
         }
     }
 
-    fn frame(&mut self, sequence: WalSequence, frame: Frame<'_>, place: Place<'_>) -> Result<(), StorageError> {
+    fn frame(
+        &mut self,
+        sequence: WalSequence,
+        frame: Frame<'_>,
+        location: BlockLocation<'_>,
+    ) -> Result<(), StorageError> {
         if frame.kind.starts() {
             // An earlier crash may have cut off an unfinished record, whose sequence was then reused.
             self.partial = Some((sequence, BytesMut::new()));
@@ -91,7 +96,7 @@ impl<'a> Replay<'a> {
         match &mut self.partial {
             Some((of, bytes)) if *of == sequence => {
                 if bytes.len() + frame.bytes.len() > RECORD_LEN_MAX {
-                    return Err(place.malformed(format!("record {sequence} is larger than {RECORD_LEN_MAX} bytes")));
+                    return Err(location.malformed(format!("record {sequence} is larger than {RECORD_LEN_MAX} bytes")));
                 }
                 if sequence > self.from {
                     bytes.extend_from_slice(frame.bytes);
@@ -101,21 +106,21 @@ impl<'a> Replay<'a> {
             _ if sequence <= self.from => self.partial = Some((sequence, BytesMut::new())),
             _ => {
                 return Err(
-                    place.malformed(format!("record {sequence} continues here, but its first frame is missing"))
+                    location.malformed(format!("record {sequence} continues here, but its first frame is missing"))
                 );
             }
         }
-        if frame.kind.ends() { self.finish(sequence, place) } else { Ok(()) }
+        if frame.kind.ends() { self.finish(sequence, location) } else { Ok(()) }
     }
 
-    fn finish(&mut self, sequence: WalSequence, place: Place<'_>) -> Result<(), StorageError> {
+    fn finish(&mut self, sequence: WalSequence, location: BlockLocation<'_>) -> Result<(), StorageError> {
         let bytes = self.partial.take().map(|(_, bytes)| without_spare_capacity(bytes)).unwrap_or_default();
         self.last = Some(sequence);
         if sequence <= self.from {
             return Ok(());
         }
         let record =
-            WalRecord::decode(bytes).map_err(|error| place.malformed(format!("record {sequence}: {error}")))?;
+            WalRecord::decode(bytes).map_err(|error| location.malformed(format!("record {sequence}: {error}")))?;
         (self.sink)(sequence, record);
         Ok(())
     }

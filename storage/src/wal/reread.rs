@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use super::replay::{Place, Replay};
+use super::replay::{BlockLocation, Replay};
 use super::scan::Scanner;
 use super::state::Sealed;
 use super::{Wal, WalRecord};
@@ -29,9 +29,9 @@ impl Wal {
             let mut scanner = Scanner::new(&file);
             let mut position = 0;
             while position < size_bytes {
-                let place = Place { file: &file.path, position };
-                let block = scanner.block(position).await?.map_err(|none| place.malformed(none.to_string()))?;
-                replay.block(&block, place)?;
+                let location = BlockLocation { file: &file.path, position };
+                let block = scanner.block(position).await?.map_err(|none| location.malformed(none.to_string()))?;
+                replay.block(&block, location)?;
                 position += block.header.size_bytes() as u64;
                 for (sequence, record) in assembled.take() {
                     take(sequence, record).await?;

@@ -27,7 +27,7 @@ pub(crate) enum Command {
     /// Print an entry's records, or save its segments
     Read(ReadArguments),
     /// Let `cluster recover` continue a partition without a leader from an entry
-    Offer(Place),
+    Offer(EntryLocation),
     /// Delete entries for good
     Empty(EmptyArguments),
 }
@@ -46,7 +46,7 @@ pub(crate) struct Selection {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct Place {
+pub(crate) struct EntryLocation {
     /// The entry's path, as listed
     path: String,
     /// The node that has the entry
@@ -57,7 +57,7 @@ pub(crate) struct Place {
 #[derive(Debug, Args)]
 pub(crate) struct ReadArguments {
     #[command(flatten)]
-    place: Place,
+    location: EntryLocation,
     /// Save the segments in this directory, in Kafka's format
     #[arg(long, value_name = "DIRECTORY")]
     to: Option<PathBuf>,
@@ -103,7 +103,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
             check_complete(&listing)
         }
         Command::Read(arguments) => read(global, &mut cluster, arguments),
-        Command::Offer(Place { path, node }) => {
+        Command::Offer(EntryLocation { path, node }) => {
             let request = QuarantineRequest::Offer { path: path.clone() };
             let QuarantineReply::Offered(path) = ask(&mut cluster, *node, request)? else { return Err(misfit()) };
             let text = format!("the entry is now {path}, and node {node} reports it to `thalweg cluster recover`\n");
@@ -230,42 +230,42 @@ const fn remark_on(entry: &Quarantined) -> &'static str {
 }
 
 fn read(global: &Global, cluster: &mut Cluster, arguments: &ReadArguments) -> Result<(), Failure> {
-    let place = &arguments.place;
-    let request = QuarantineRequest::Segments { path: place.path.clone() };
-    let QuarantineReply::Segments(segments) = ask(cluster, place.node, request)? else { return Err(misfit()) };
+    let location = &arguments.location;
+    let request = QuarantineRequest::Segments { path: location.path.clone() };
+    let QuarantineReply::Segments(segments) = ask(cluster, location.node, request)? else { return Err(misfit()) };
 
     let mut printer = BatchPrinter::new(global);
     for segment in segments {
         let name = PathBuf::from(format!("{segment:020}.log"));
         if let Some(dir) = &arguments.to {
-            save(cluster, place, segment, &dir.join(name))?;
+            save(cluster, location, segment, &dir.join(name))?;
         } else {
-            download(cluster, place, segment, |piece| printer.print(&name, piece))?;
+            download(cluster, location, segment, |piece| printer.print(&name, piece))?;
             printer.end_segment(&name);
         }
     }
     printer.finish()
 }
 
-fn save(cluster: &mut Cluster, place: &Place, segment: i64, path: &Path) -> Result<(), Failure> {
+fn save(cluster: &mut Cluster, location: &EntryLocation, segment: i64, path: &Path) -> Result<(), Failure> {
     let unwritable = |error: std::io::Error| Failure::new(format!("cannot write {}: {error}", path.display()));
     fs::create_dir_all(path.parent().unwrap_or(path)).map_err(unwritable)?;
     let mut file = File::create_new(path).map_err(unwritable)?;
-    download(cluster, place, segment, |piece| file.write_all(piece).map_err(unwritable))?;
+    download(cluster, location, segment, |piece| file.write_all(piece).map_err(unwritable))?;
     // The operator may empty the quarantine next.
     file.sync_all().map_err(unwritable)
 }
 
 fn download(
     cluster: &mut Cluster,
-    place: &Place,
+    location: &EntryLocation,
     segment: i64,
     mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut position = 0;
     loop {
-        let request = QuarantineRequest::Read { path: place.path.clone(), segment, position };
-        let QuarantineReply::Piece(text) = ask(cluster, place.node, request)? else { return Err(misfit()) };
+        let request = QuarantineRequest::Read { path: location.path.clone(), segment, position };
+        let QuarantineReply::Piece(text) = ask(cluster, location.node, request)? else { return Err(misfit()) };
         let piece = STANDARD.decode(text).map_err(|_| misfit())?;
         if piece.is_empty() {
             return Ok(());

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use anyhow::Result;
 
 use super::totals::Totals;
-use crate::load::plan::{Place, Plan, SECOND_NS};
+use crate::load::plan::{Plan, SECOND_NS, StepPosition};
 use crate::result::Role;
 
 /// The most buffered latencies. A meter then takes some tens of KiB.
@@ -14,12 +14,12 @@ const SAMPLES_MAX: usize = 2048;
 
 pub(crate) struct Meter(Mutex<Tally>);
 
-/// The measurements since the last flush to the totals. All belong to one second and one place.
+/// The measurements since the last flush to the totals. All belong to one second and one position.
 pub(crate) struct Tally {
     role: Role,
     plan: Arc<Plan>,
     totals: Arc<Mutex<Totals>>,
-    /// The period in which `held.place` applies.
+    /// The period in which `held.position` applies.
     bounds: (u64, u64),
     buffered: Buffered,
 }
@@ -27,7 +27,7 @@ pub(crate) struct Tally {
 #[derive(Default)]
 pub(super) struct Buffered {
     pub(super) second: u64,
-    pub(super) place: Place,
+    pub(super) position: StepPosition,
     pub(super) records: u64,
     pub(super) bytes: u64,
     /// Per latency index: pairs of nanoseconds and count.
@@ -66,7 +66,7 @@ impl Tally {
         }
         if !same {
             self.bounds = self.plan.bounds(counts_ns);
-            (self.buffered.place, self.buffered.second) = (self.plan.place(counts_ns), second);
+            (self.buffered.position, self.buffered.second) = (self.plan.position(counts_ns), second);
         }
         Ok(())
     }

@@ -54,7 +54,7 @@ impl Totals {
 
     pub(super) fn add(&mut self, role: Role, buffered: &Buffered) -> Result<()> {
         let second = buffered.second.max(self.open_second);
-        let step = self.flows.get_mut(&role).and_then(|steps| steps.get_mut(buffered.place.step));
+        let step = self.flows.get_mut(&role).and_then(|steps| steps.get_mut(buffered.position.step));
         step.map_or(Ok(()), |step| step.add(second, buffered))
     }
 
@@ -122,7 +122,7 @@ impl Totals {
 /// Closes one second in all steps. The step that contains it gets a row even without records.
 fn close_second(plan: &Plan, steps: &mut [StepTally], second: u64) -> Option<Second> {
     let at_ns = second * SECOND_NS;
-    let now = (at_ns < plan.ends_ns()).then(|| plan.place(at_ns).step);
+    let now = (at_ns < plan.ends_ns()).then(|| plan.position(at_ns).step);
     let mut last = None;
     for (step, (tally, step_plan)) in steps.iter_mut().zip(plan.step_plans()).enumerate() {
         let open = tally.open.remove(&second);
@@ -162,7 +162,7 @@ impl StepTally {
         for (nanoseconds, count) in buffered.samples.first().into_iter().flatten() {
             open.latency.saturating_record_n((*nanoseconds).max(1), *count);
         }
-        if !buffered.place.counted {
+        if !buffered.position.counted {
             return Ok(());
         }
         self.records += buffered.records;

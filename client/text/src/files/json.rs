@@ -22,7 +22,7 @@ const OTHER_FIELDS: [&str; 6] = ["headers", "partition", "timestamp", "topic", "
 const DECODED_FIELDS: [&str; 4] = ["key_schema", "key_error", "value_schema", "value_error"];
 
 pub fn records(text: impl BufRead, options: &Options<'_>) -> impl Iterator<Item = Numbered> {
-    let mut objects = Objects { text: TextReader::new(text), line: 1, place: Place::Outside };
+    let mut objects = Objects { text: TextReader::new(text), line: 1, array_position: ArrayPosition::Outside };
     std::iter::from_fn(move || {
         let object = objects.next().transpose()?;
         let line = objects.line;
@@ -37,11 +37,11 @@ pub fn records(text: impl BufRead, options: &Options<'_>) -> impl Iterator<Item 
 struct Objects<R> {
     text: R,
     line: u64,
-    place: Place,
+    array_position: ArrayPosition,
 }
 
 #[derive(Clone, Copy)]
-enum Place {
+enum ArrayPosition {
     Outside,
     BeforeElement,
     AfterElement,
@@ -52,19 +52,23 @@ impl<R: BufRead> Objects<R> {
     fn next(&mut self) -> Result<Option<Box<RawValue>>, Flaw> {
         loop {
             let next = self.text.fill_buf().map_err(unreadable)?.first().copied();
-            match (self.place, next) {
-                (Place::Outside, None) => return Ok(None),
+            match (self.array_position, next) {
+                (ArrayPosition::Outside, None) => return Ok(None),
                 (_, None) => return Err(invalid("the input ends inside an array")),
                 (_, Some(b'\n')) => self.line += 1,
                 (_, Some(b' ' | b'\t' | b'\r')) => {}
-                (Place::Outside, Some(b'[')) | (Place::AfterElement, Some(b',')) => self.place = Place::BeforeElement,
-                (Place::BeforeElement | Place::AfterElement, Some(b']')) => self.place = Place::Outside,
-                (Place::Outside, Some(b'{')) => return self.object().map(Some),
-                (Place::BeforeElement, Some(b'{')) => {
-                    self.place = Place::AfterElement;
+                (ArrayPosition::Outside, Some(b'[')) | (ArrayPosition::AfterElement, Some(b',')) => {
+                    self.array_position = ArrayPosition::BeforeElement
+                }
+                (ArrayPosition::BeforeElement | ArrayPosition::AfterElement, Some(b']')) => {
+                    self.array_position = ArrayPosition::Outside
+                }
+                (ArrayPosition::Outside, Some(b'{')) => return self.object().map(Some),
+                (ArrayPosition::BeforeElement, Some(b'{')) => {
+                    self.array_position = ArrayPosition::AfterElement;
                     return self.object().map(Some);
                 }
-                (Place::AfterElement, _) => return Err(invalid("expected `,` or `]`")),
+                (ArrayPosition::AfterElement, _) => return Err(invalid("expected `,` or `]`")),
                 (_, Some(other)) => return Err(invalid(format!("expected an object, not `{}`", other.escape_ascii()))),
             }
             self.text.consume(1);

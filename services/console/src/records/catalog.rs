@@ -13,15 +13,15 @@ const MISSES_MAX: usize = 64;
 /// For the records of one fetch.
 pub(super) const SCHEMAS_MAX: usize = 1024;
 
-/// The place of an id.
+/// The part of a record in which an id was found.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Place {
+pub(super) struct IdOrigin {
     pub(super) side: Side,
     /// It counts only if its schema is one for this topic's keys.
     pub(super) may_be_integer: bool,
 }
 
-pub(super) type Wanted = (Place, SchemaKey);
+pub(super) type Wanted = (IdOrigin, SchemaKey);
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum Found {
@@ -34,8 +34,8 @@ pub(super) enum Found {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Catalog {
     found: HashMap<Wanted, Found>,
-    /// The answer for all further ids in a place.
-    closed: HashMap<Place, Found>,
+    /// The answer for all further ids of one origin.
+    closed: HashMap<IdOrigin, Found>,
     #[serde(skip)]
     pub(super) sources: Vec<Source>,
 }
@@ -57,11 +57,11 @@ impl Catalog {
         if self.get(&wanted).is_some() {
             return;
         }
-        let (place, _) = wanted;
+        let (origin, _) = wanted;
         match find(registry, caller, topic, wanted).await {
             Ok(Some(source)) => self.add(wanted, source),
             // A registry that fails takes seconds to say so.
-            Err(Refusal { status: 500.., message }) => drop(self.closed.insert(place, Found::Failed(message))),
+            Err(Refusal { status: 500.., message }) => drop(self.closed.insert(origin, Found::Failed(message))),
             Err(Refusal { status: 422, message }) => self.add_miss(wanted, Found::Failed(message)),
             Ok(None) | Err(_) => self.add_miss(wanted, Found::Unknown),
         }
@@ -76,21 +76,21 @@ impl Catalog {
     }
 
     fn add_miss(&mut self, wanted: Wanted, miss: Found) {
-        let (place, _) = wanted;
+        let (origin, _) = wanted;
         self.found.insert(wanted, miss);
         let misses =
-            self.found.iter().filter(|((other, _), found)| *other == place && !matches!(found, Found::Schema(_)));
+            self.found.iter().filter(|((other, _), found)| *other == origin && !matches!(found, Found::Schema(_)));
         if misses.count() >= MISSES_MAX {
-            self.closed.insert(place, Found::Unknown);
+            self.closed.insert(origin, Found::Unknown);
         }
     }
 }
 
 async fn find(registry: &dyn Schemas, caller: &Caller, topic: &str, wanted: Wanted) -> Result<Option<Source>, Refusal> {
-    let (place, key) = wanted;
-    let subject = format!("{topic}-{}", place.side);
+    let (origin, key) = wanted;
+    let subject = format!("{topic}-{}", origin.side);
     let source = registry.schema(caller.clone(), key, &subject).await?;
-    let (true, SchemaKey::Id(id)) = (place.may_be_integer, key) else { return Ok(Some(source)) };
+    let (true, SchemaKey::Id(id)) = (origin.may_be_integer, key) else { return Ok(Some(source)) };
 
     let target = format!("schemas/ids/{id}/subjects?deleted=true&subject={subject}");
     let listed = registry.request(caller.clone(), "GET", &target, Vec::new()).await?;

@@ -15,7 +15,7 @@ use thalweg_schema::{Error, Format, Schema, decode_without_schema};
 pub(super) use thalweg_text::filter::as_text;
 use thalweg_text::filter::{Content, as_integer};
 
-use super::catalog::{Catalog, Found, Place, SCHEMAS_MAX, Wanted};
+use super::catalog::{Catalog, Found, IdOrigin, SCHEMAS_MAX, Wanted};
 use super::masks::Masks;
 use super::query::Appearance;
 use crate::limits::{DECODED_BYTES_MAX, DECODED_ROOM};
@@ -109,7 +109,7 @@ impl<'a> Lens<'a> {
 
     /// The error is the reason, unless the schema is merely unknown.
     fn schema(&self, side: Side, framed: &Framed<'_>) -> Result<&'a Schema, Option<String>> {
-        let wanted = (Place { side, may_be_integer: side == Side::Key && framed.may_be_integer() }, framed.key);
+        let wanted = (IdOrigin { side, may_be_integer: side == Side::Key && framed.may_be_integer() }, framed.key);
         let serial = match self.last.get() {
             Some((last, serial)) if last == wanted => serial,
             _ => self.find(wanted)?,

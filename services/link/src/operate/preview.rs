@@ -31,7 +31,7 @@ pub(super) struct Preview<'a, S: Site> {
 }
 
 /// A mirror's partition, at its leader.
-struct Place {
+struct MirrorLeader {
     topic: FetchedTopic,
     partition: i32,
     leader: i32,
@@ -39,7 +39,7 @@ struct Place {
 
 /// The part of a partition that a failover reads.
 struct Tail {
-    place: Place,
+    mirror_leader: MirrorLeader,
     /// The partition's end, if it has no exact cut.
     cut_offset: i64,
     /// From the first transaction that is open at the cut.
@@ -57,7 +57,7 @@ impl Tail {
 
         let topic = FetchedTopic { name: topic_name(&seen.topic.name), id: seen.topic.id };
         Some(Self {
-            place: Place { topic, partition: status.partition, leader: leader.0 },
+            mirror_leader: MirrorLeader { topic, partition: status.partition, leader: leader.0 },
             cut_offset: cut.offset.min(end.offset),
             offsets: cut.stable.min(end.stable).max(status.log_start)..end.offset,
         })
@@ -103,7 +103,7 @@ impl<'a, S: Site> Preview<'a, S> {
             let scan = unless(site.sleep(self.listing_time), self.scan(&tail)).await.flatten();
             if scan.is_none() {
                 // An interrupted fetch leaves its session in an unknown state.
-                self.connections.remove(&tail.place.leader);
+                self.connections.remove(&tail.mirror_leader.leader);
             }
             self.listing_time = self.listing_time.saturating_sub(site.now() - began);
 
@@ -114,7 +114,7 @@ impl<'a, S: Site> Preview<'a, S> {
 
     async fn scan(&mut self, tail: &Tail) -> Option<Scan> {
         let mut scan = Scan::new(KafkaOffset(tail.cut_offset), true);
-        self.read(&tail.place, tail.offsets.clone(), &mut |batch| scan.add(batch)).await?;
+        self.read(&tail.mirror_leader, tail.offsets.clone(), &mut |batch| scan.add(batch)).await?;
         scan.end_at(KafkaOffset(tail.offsets.end));
         Some(scan)
     }
@@ -126,19 +126,31 @@ impl<'a, S: Site> Preview<'a, S> {
         let mut add = |batch: &BatchView<'_>| {
             lost += scan.loss(&batch.header).map_or(0, |_| u64::from(batch.header.records_count.unsigned_abs()));
         };
-        self.read(&tail.place, tail.offsets.clone(), &mut add).await?;
+        self.read(&tail.mirror_leader, tail.offsets.clone(), &mut add).await?;
         Some(lost)
     }
 
-    async fn read(&mut self, place: &Place, offsets: Range<i64>, each: &mut dyn FnMut(&BatchView<'_>)) -> Option<()> {
+    async fn read(
+        &mut self,
+        mirror_leader: &MirrorLeader,
+        offsets: Range<i64>,
+        each: &mut dyn FnMut(&BatchView<'_>),
+    ) -> Option<()> {
         let mut offset = offsets.start;
         while offset < offsets.end {
             if self.site.now() > self.deadline {
                 return None;
             }
-            let connection =
-                self.connections.entry(place.leader).or_insert_with(|| self.site.own().fetch_connection(place.leader));
-            let wanted = [Wanted { topic: &place.topic, partition: place.partition, offset, leader_epoch: None }];
+            let connection = self
+                .connections
+                .entry(mirror_leader.leader)
+                .or_insert_with(|| self.site.own().fetch_connection(mirror_leader.leader));
+            let wanted = [Wanted {
+                topic: &mirror_leader.topic,
+                partition: mirror_leader.partition,
+                offset,
+                leader_epoch: None,
+            }];
             let fetched = connection.fetch(&wanted, FETCH_BYTES, Duration::ZERO).await.ok()?.pop()?;
 
             let before = offset;

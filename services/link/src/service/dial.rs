@@ -8,12 +8,12 @@ use std::task::{Context, Poll};
 
 use thalweg_client::driver::{BoxFuture, Dial, Peer, Sockets, Stream};
 use thalweg_client::{Error, Result};
-use thalweg_service::Places;
+use thalweg_service::ConnectionSlots;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 pub(super) struct CountedSockets {
     pub(super) sockets: Sockets,
-    pub(super) places: Arc<Places>,
+    pub(super) slots: Arc<ConnectionSlots>,
     pub(super) received_bytes: Arc<AtomicU64>,
 }
 
@@ -25,8 +25,8 @@ struct Metered {
 impl Dial for CountedSockets {
     fn dial<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<Box<dyn Stream>>> {
         Box::pin(async move {
-            let Some(place) = self.places.try_take() else {
-                let count = self.places.total();
+            let Some(slot) = self.slots.try_take() else {
+                let count = self.slots.total();
                 let why = format!(
                     "the links of this node have all of their {count} connections; raise its limit on open files"
                 );
@@ -34,7 +34,7 @@ impl Dial for CountedSockets {
             };
             let stream =
                 Metered { stream: self.sockets.dial(peer).await?, received_bytes: Arc::clone(&self.received_bytes) };
-            Ok(Box::new(place.with(stream)) as Box<dyn Stream>)
+            Ok(Box::new(slot.with(stream)) as Box<dyn Stream>)
         })
     }
 }

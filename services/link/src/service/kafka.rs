@@ -47,8 +47,8 @@ pub(super) fn client(site: &Local, from: &str, login: Login, received_bytes: Arc
     let properties = Properties::import("the source's client properties".to_owned(), login);
     let security = Security::read(&properties).map_err(|error| Error::Invalid(error.to_string()))?;
 
-    let places = Arc::clone(&site.broker.host().sockets().links);
-    let dial = CountedSockets { sockets: Sockets(security.tls().cloned()), places, received_bytes };
+    let slots = Arc::clone(&site.broker.host().sockets().links);
+    let dial = CountedSockets { sockets: Sockets(security.tls().cloned()), slots, received_bytes };
     let bootstrap = addresses(from).into_iter().map(|address| Peer { node: None, address }).collect();
     Ok(Client::over(Box::new(dial), Connector::new(CLIENT_ID, security), bootstrap, TIMEOUT))
 }

@@ -13,7 +13,7 @@ use thalweg_client::group::{Commit, Participant};
 use thalweg_messages::relay::NO_OFFSET;
 
 use super::instance::{Instance, Standing, State};
-use super::{Place, Positions, by_topic};
+use super::{ConsumedPartition, Positions, by_topic};
 use crate::error::{Code, Error, Result};
 use crate::limits::OFFSETS_AT_ONCE;
 
@@ -25,11 +25,11 @@ pub(super) struct Commits {
     /// The group's offsets in the instance's partitions, as it has last read or written them.
     pub(super) known: Positions,
     /// The partitions whose positions the client has set.
-    pub(super) sought: BTreeSet<Place>,
+    pub(super) sought: BTreeSet<ConsumedPartition>,
     /// The positions that were not committed, because another consumer or an operator had committed meanwhile.
     pub(super) overtaken: Positions,
     /// The partitions whose topics were deleted while the instance had them.
-    pub(super) deleted: BTreeSet<Place>,
+    pub(super) deleted: BTreeSet<ConsumedPartition>,
     /// Why the commit before the present rebalance has failed.
     pub(super) failure: Option<Error>,
     renewed: Instant,
@@ -75,12 +75,12 @@ impl Instance {
     }
 
     /// Another instance may get a new partition, and not know that it is new. Its `auto.offset.reset` may differ.
-    pub(super) async fn commit_beginnings(&self, state: &mut State, new: &[Place]) -> Result<()> {
+    pub(super) async fn commit_beginnings(&self, state: &mut State, new: &[ConsumedPartition]) -> Result<()> {
         if !self.may_commit_itself(state) || !state.reader.resets() {
             return Ok(());
         }
-        let lacking = new.iter().filter(|place| !state.commits.known.contains_key(place));
-        let beginnings = lacking.map(|place| (place.clone(), FIRST_POSITION)).collect();
+        let lacking = new.iter().filter(|topic_partition| !state.commits.known.contains_key(topic_partition));
+        let beginnings = lacking.map(|topic_partition| (topic_partition.clone(), FIRST_POSITION)).collect();
         state.commit_unless_changed(beginnings).await
     }
 
@@ -128,15 +128,17 @@ impl State {
         positions
     }
 
-    fn has_advanced(&self, place: &Place) -> bool {
-        self.reader.cursor(place).is_some_and(Cursor::has_advanced)
+    fn has_advanced(&self, topic_partition: &ConsumedPartition) -> bool {
+        self.reader.cursor(topic_partition).is_some_and(Cursor::has_advanced)
     }
 
     /// The positions after records that were read, and are not committed.
     fn progress(&self, cover: Cover) -> Positions {
         let mut positions = self.positions(cover);
-        positions.retain(|place, position| self.has_advanced(place) && self.commits.known.get(place) != Some(position));
-        positions.retain(|place, position| self.commits.overtaken.get(place) != Some(position));
+        positions.retain(|topic_partition, position| {
+            self.has_advanced(topic_partition) && self.commits.known.get(topic_partition) != Some(position)
+        });
+        positions.retain(|topic_partition, position| self.commits.overtaken.get(topic_partition) != Some(position));
         positions
     }
 
@@ -144,7 +146,9 @@ impl State {
     pub(super) async fn commit_delivered(&mut self) -> Result<()> {
         self.resolve_sought().await?;
         let mut positions = self.positions(self.usual_cover());
-        positions.retain(|place, _| self.has_advanced(place) || self.commits.sought.contains(place));
+        positions.retain(|topic_partition, _| {
+            self.has_advanced(topic_partition) || self.commits.sought.contains(topic_partition)
+        });
         self.commit(positions).await?;
         self.commit_starts().await?;
         self.renew_offsets().await
@@ -156,31 +160,41 @@ impl State {
             return Ok(());
         }
         let routed = self.route().await;
-        let Some(Place { topic, partition }) = self.unresolved_sought() else { return Ok(()) };
+        let Some(ConsumedPartition { topic, partition }) = self.unresolved_sought() else { return Ok(()) };
         routed?;
         Err(Code::Unavailable
             .because(format_args!("No leader has reported the position in {topic}-{partition}. Try again.")))
     }
 
-    fn unresolved_sought(&self) -> Option<&Place> {
+    fn unresolved_sought(&self) -> Option<&ConsumedPartition> {
         let image = self.reader.access().image();
-        let lacks_offset = |place: &&Place| self.reader.cursor(place).is_some_and(|cursor| cursor.position().is_none());
-        self.commits.sought.iter().filter(lacks_offset).find(|place| place.find_in(&image).is_some())
+        let lacks_offset = |topic_partition: &&ConsumedPartition| {
+            self.reader.cursor(topic_partition).is_some_and(|cursor| cursor.position().is_none())
+        };
+        self.commits
+            .sought
+            .iter()
+            .filter(lacks_offset)
+            .find(|topic_partition| topic_partition.find_in(&image).is_some())
     }
 
     /// Refuses the offsets of a deleted topic, which would skip records in a later one of its name.
     pub(super) fn check_given(&self, commits: &[Commit]) -> Result<()> {
-        let is_outdated = |place: &Place| {
-            self.commits.deleted.contains(place) && !self.has_advanced(place) && !self.commits.sought.contains(place)
+        let is_outdated = |topic_partition: &ConsumedPartition| {
+            self.commits.deleted.contains(topic_partition)
+                && !self.has_advanced(topic_partition)
+                && !self.commits.sought.contains(topic_partition)
         };
-        let Some(Place { topic, .. }) = commits.iter().map(place_of).find(is_outdated) else { return Ok(()) };
+        let Some(ConsumedPartition { topic, .. }) = commits.iter().map(topic_partition_of).find(is_outdated) else {
+            return Ok(());
+        };
         Err(Code::WrongState.because(format_args!("The topic {topic} was deleted after these records were read.")))
     }
 
     /// For a client's commit of offsets. No record up to a position has a later epoch than the position.
     pub(super) async fn commit_given(&mut self, mut commits: Vec<Commit>) -> Result<()> {
         for commit in &mut commits {
-            let position = self.reader.cursor(&place_of(commit)).and_then(Cursor::position);
+            let position = self.reader.cursor(&topic_partition_of(commit)).and_then(Cursor::position);
             let later = position.filter(|position| position.offset >= commit.position.offset);
             commit.topic_id = self.reader.topic_id(&commit.topic);
             commit.position.epoch = later.and_then(|position| position.epoch);
@@ -196,19 +210,25 @@ impl State {
             return Ok(());
         }
         let mut starts = self.positions(Cover::Confirmed);
-        starts.retain(|place, _| !self.commits.known.contains_key(place) || self.reader.was_reset(place));
+        starts.retain(|topic_partition, _| {
+            !self.commits.known.contains_key(topic_partition) || self.reader.was_reset(topic_partition)
+        });
         self.commit_unless_changed(starts).await?;
         self.reader.take_gaps();
         Ok(())
     }
 
     /// This node may not know yet that the topic was deleted and created again.
-    fn commit_at(&self, place: &Place, position: Position) -> Commit {
-        Commit { topic_id: self.reader.topic_id(&place.topic), ..Commit::new(&place.topic, place.partition, position) }
+    fn commit_at(&self, topic_partition: &ConsumedPartition, position: Position) -> Commit {
+        Commit {
+            topic_id: self.reader.topic_id(&topic_partition.topic),
+            ..Commit::new(&topic_partition.topic, topic_partition.partition, position)
+        }
     }
 
     async fn commit(&mut self, positions: Positions) -> Result<()> {
-        let commits: Vec<_> = positions.iter().map(|(place, position)| self.commit_at(place, *position)).collect();
+        let commits: Vec<_> =
+            positions.iter().map(|(topic_partition, position)| self.commit_at(topic_partition, *position)).collect();
         self.participant()?.commit(&commits).await?;
         self.note_committed(positions);
         Ok(())
@@ -216,9 +236,9 @@ impl State {
 
     /// These positions replace the starts that were still to be committed.
     fn note_committed(&mut self, positions: Positions) {
-        for place in positions.keys() {
-            self.commits.overtaken.remove(place);
-            self.reader.forget_reset(place);
+        for topic_partition in positions.keys() {
+            self.commits.overtaken.remove(topic_partition);
+            self.reader.forget_reset(topic_partition);
         }
         self.note_stored(positions);
     }
@@ -229,18 +249,20 @@ impl State {
         if positions.is_empty() {
             return Ok(());
         }
-        let places: Vec<_> = positions.keys().cloned().collect();
+        let topic_partitions: Vec<_> = positions.keys().cloned().collect();
         let participant = self.participant()?;
-        let stored = committed_positions(&participant, &places).await?;
+        let stored = committed_positions(&participant, &topic_partitions).await?;
         let mut changed = stored.clone();
-        changed.retain(|place, stored| self.commits.known.get(place).is_none_or(|known| known.offset != stored.offset));
-        let overtaken = positions.extract_if(.., |place, _| changed.contains_key(place));
-        self.commits.overtaken.extend(overtaken.filter(|(place, _)| self.reader.has(place)));
+        changed.retain(|topic_partition, stored| {
+            self.commits.known.get(topic_partition).is_none_or(|known| known.offset != stored.offset)
+        });
+        let overtaken = positions.extract_if(.., |topic_partition, _| changed.contains_key(topic_partition));
+        self.commits.overtaken.extend(overtaken.filter(|(topic_partition, _)| self.reader.has(topic_partition)));
         self.note_stored(changed);
 
-        let commit_at = |(place, position): (&Place, &Position)| Commit {
-            replaces: Some(stored.get(place).map_or(NO_OFFSET, |stored| stored.offset)),
-            ..self.commit_at(place, *position)
+        let commit_at = |(topic_partition, position): (&ConsumedPartition, &Position)| Commit {
+            replaces: Some(stored.get(topic_partition).map_or(NO_OFFSET, |stored| stored.offset)),
+            ..self.commit_at(topic_partition, *position)
         };
         participant.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
         self.note_stored(positions);
@@ -255,36 +277,41 @@ impl State {
         }
         self.commits.renewed = Instant::now();
         let participant = self.participant()?;
-        let places: Vec<_> = self.commits.known.keys().cloned().collect();
+        let topic_partitions: Vec<_> = self.commits.known.keys().cloned().collect();
         let mut stored = Positions::new();
-        for some in places.chunks(OFFSETS_AT_ONCE) {
+        for some in topic_partitions.chunks(OFFSETS_AT_ONCE) {
             let commits = participant.committed(&by_topic(some)).await?;
             participant.renew(&commits).await?;
             stored.extend(positions_of(&commits));
         }
 
         // The next automatic commit replaces those that have expired.
-        self.commits.known.retain(|place, _| stored.contains_key(place));
+        self.commits.known.retain(|topic_partition, _| stored.contains_key(topic_partition));
         Ok(())
     }
 
     pub(super) fn note_stored(&mut self, positions: Positions) {
-        self.commits.known.extend(positions.into_iter().filter(|(place, _)| self.reader.has(place)));
+        self.commits
+            .known
+            .extend(positions.into_iter().filter(|(topic_partition, _)| self.reader.has(topic_partition)));
     }
 }
 
-pub(super) async fn committed_positions(participant: &Participant, places: &[Place]) -> Result<Positions> {
+pub(super) async fn committed_positions(
+    participant: &Participant,
+    topic_partitions: &[ConsumedPartition],
+) -> Result<Positions> {
     let mut positions = Positions::new();
-    for some in places.chunks(OFFSETS_AT_ONCE) {
+    for some in topic_partitions.chunks(OFFSETS_AT_ONCE) {
         positions.extend(positions_of(&participant.committed(&by_topic(some)).await?));
     }
     Ok(positions)
 }
 
-fn place_of(commit: &Commit) -> Place {
-    Place::new(&commit.topic, commit.partition)
+fn topic_partition_of(commit: &Commit) -> ConsumedPartition {
+    ConsumedPartition::new(&commit.topic, commit.partition)
 }
 
 fn positions_of(commits: &[Commit]) -> Positions {
-    commits.iter().map(|commit| (place_of(commit), commit.position)).collect()
+    commits.iter().map(|commit| (topic_partition_of(commit), commit.position)).collect()
 }

@@ -200,7 +200,8 @@ mod tests {
         let choices = [(0, None), (1, None), (1, Some(0)), (40, Some(i32::MAX)), (i64::MAX, Some(3))];
         for length in 1..=5 {
             for combination in 0..choices.len().pow(length) {
-                let picks = (0..length).map(|place| combination / choices.len().pow(place) % choices.len());
+                let picks =
+                    (0..length).map(|topic_partition| combination / choices.len().pow(topic_partition) % choices.len());
                 let id = id_of(picks.filter_map(|pick| choices.get(pick).copied()));
                 for form in [Form::Plain, Form::Packed] {
                     assert_eq!(EventId::parse(&id.text(form)).as_ref(), Some(&id));

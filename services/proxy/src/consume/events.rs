@@ -20,7 +20,7 @@ use super::event_writer::EventWriter;
 use super::instances::choose;
 use super::reader::{Gap, Reader};
 use super::unpack::Room;
-use super::{Place, Positions, render, routing};
+use super::{ConsumedPartition, Positions, render, routing};
 use crate::error::{Code, Error, Result, retrying};
 use crate::formats::{Format, json, parse_time};
 use crate::http::{Call, Outlet, Reply, Reservation};
@@ -84,7 +84,7 @@ impl EventSource {
 
 pub(crate) async fn get(call: &Rc<Call>) -> Result<Reply> {
     call.require(Operation::Read, ResourceType::Topic, call.named("topic"))?;
-    let place = call.proxy.consumers.take(1)?;
+    let topic_partition = call.proxy.consumers.take(1)?;
     let mut stream = Stream::open(call).await?;
 
     let uses_gzip = stream.id.positions.len() >= GZIP_PARTITIONS_MIN && accepts_gzip(call);
@@ -96,7 +96,7 @@ pub(crate) async fn get(call: &Rc<Call>) -> Result<Reply> {
         if let Some(Err(error)) = unless(outlet.closed(), stream.run(&mut sender)).await {
             outlet.end_with(sender.writer.fail(&json::bytes(&error))).await;
         }
-        drop(place);
+        drop(topic_partition);
     });
     Ok(reply)
 }
@@ -184,12 +184,12 @@ impl Stream {
     }
 
     async fn begin_at(&mut self, start: Start) -> Result<()> {
-        let places: Vec<_> = self.reader.places().cloned().collect();
-        places.iter().for_each(|place| self.reader.seek(place, start));
+        let topic_partitions: Vec<_> = self.reader.topic_partitions().cloned().collect();
+        topic_partitions.iter().for_each(|topic_partition| self.reader.seek(topic_partition, start));
         let look_up = async || {
             self.reader.route().await?;
             let found = self.reader.positions();
-            if found.len() == places.len() {
+            if found.len() == topic_partitions.len() {
                 return Ok(found);
             }
             let unknown = || Code::Unavailable.because("No leader has reported a partition's offset. Try again.");
@@ -210,16 +210,20 @@ impl Stream {
                 "A topic with more than {STREAM_PARTITIONS_MAX} partitions needs consumer instances."
             )));
         }
-        if self.reader.places().count() == topic.partitions.len() {
+        if self.reader.topic_partitions().count() == topic.partitions.len() {
             return Ok(());
         }
         // The id may come from a node that knows more partitions already.
         let count = self.id.positions.len().max(topic.partitions.len());
         self.id.positions.resize(count, Position { offset: 0, epoch: None });
-        let places: Vec<_> = (0..).take(topic.partitions.len()).map(|index| Place::new(&topic.name, index)).collect();
-        self.reader.assign(places.clone(), &Positions::new())?;
+        let topic_partitions: Vec<_> =
+            (0..).take(topic.partitions.len()).map(|index| ConsumedPartition::new(&topic.name, index)).collect();
+        self.reader.assign(topic_partitions.clone(), &Positions::new())?;
         self.reader.adopt(&topic);
-        places.iter().zip(&self.id.positions).for_each(|(place, position)| self.reader.resume(place, *position));
+        topic_partitions
+            .iter()
+            .zip(&self.id.positions)
+            .for_each(|(topic_partition, position)| self.reader.resume(topic_partition, *position));
         Ok(())
     }
 
@@ -252,14 +256,14 @@ impl Stream {
         }
     }
 
-    async fn send_gap(&mut self, sender: &mut Sender, Gap { place, offsets }: Gap) -> Result<()> {
+    async fn send_gap(&mut self, sender: &mut Sender, Gap { topic_partition, offsets }: Gap) -> Result<()> {
         let data = json::bytes(&json!({
-            "topic": &*place.topic,
-            "partition": place.partition,
+            "topic": &*topic_partition.topic,
+            "partition": topic_partition.partition,
             "first_offset": offsets.start,
             "last_offset": offsets.end - 1,
         }));
-        self.move_id(&place, Position { offset: offsets.end, epoch: None });
+        self.move_id(&topic_partition, Position { offset: offsets.end, epoch: None });
         let id = self.id.text(self.id_form());
         sender.send(|writer| writer.event(Some("gap"), id, &data)).await
     }
@@ -281,8 +285,8 @@ impl Stream {
         let form = self.id_form();
         let write = |writer: &mut EventWriter| {
             for (found, line) in page.into_iter().zip(lines) {
-                self.reader.advance(&found.place, found.next);
-                self.move_id(&found.place, found.next);
+                self.reader.advance(&found.topic_partition, found.next);
+                self.move_id(&found.topic_partition, found.next);
                 writer.event(None, self.id.text(form), &line);
             }
         };
@@ -291,8 +295,8 @@ impl Stream {
         Ok(count)
     }
 
-    fn move_id(&mut self, place: &Place, next: Position) {
-        if let Some(position) = self.id.positions.get_mut(place.partition.unsigned_abs() as usize) {
+    fn move_id(&mut self, topic_partition: &ConsumedPartition, next: Position) {
+        if let Some(position) = self.id.positions.get_mut(topic_partition.partition.unsigned_abs() as usize) {
             *position = next;
         }
     }

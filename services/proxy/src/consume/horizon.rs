@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use bytes::{Buf as _, Bytes};
 use thalweg_model::metadata::ClusterImage;
 
-use super::Place;
+use super::ConsumedPartition;
 
 /// Partitions are known by the numbers of their Raft groups, which rise with their creation.
 #[derive(Default)]
@@ -19,13 +19,14 @@ pub(super) struct Horizon {
 
 impl Horizon {
     /// For a request that is made now. The partitions in `new` stay so.
-    pub(super) fn new(image: &ClusterImage, new: &[Place]) -> Self {
-        let carried = new.iter().filter_map(|place| place.find_in(image)).map(|partition| partition.group.0);
+    pub(super) fn new(image: &ClusterImage, new: &[ConsumedPartition]) -> Self {
+        let carried =
+            new.iter().filter_map(|topic_partition| topic_partition.find_in(image)).map(|partition| partition.group.0);
         Self { last: image.last_group().0, carried: carried.collect() }
     }
 
-    pub(super) fn is_new(&self, place: &Place, image: &ClusterImage) -> bool {
-        let number = place.find_in(image).map(|partition| partition.group.0);
+    pub(super) fn is_new(&self, topic_partition: &ConsumedPartition, image: &ClusterImage) -> bool {
+        let number = topic_partition.find_in(image).map(|partition| partition.group.0);
         number.is_none_or(|number| number > self.last || self.carried.contains(&number))
     }
 

@@ -17,7 +17,7 @@ use super::horizon::Horizon;
 use super::membership::Membership;
 use super::pages::Pages;
 use super::reader::{Found, Reader};
-use super::{Place, Positions, by_topic, is_being_restored};
+use super::{ConsumedPartition, Positions, by_topic, is_being_restored};
 use crate::budget::Held;
 use crate::error::{Code, Error, Result};
 use crate::formats::Format;
@@ -92,7 +92,7 @@ pub(super) fn absent() -> Error {
 }
 
 impl Instance {
-    pub(super) fn new(group: &str, settings: Settings, reader: Reader, place: Held) -> Self {
+    pub(super) fn new(group: &str, settings: Settings, reader: Reader, topic_partition: Held) -> Self {
         let pages = Pages::new(settings.birth);
         Self {
             group: group.to_owned(),
@@ -112,7 +112,7 @@ impl Instance {
                 unsent_page: Arc::default(),
                 commits: Commits::new(),
             }),
-            _place: place,
+            _place: topic_partition,
         }
     }
 
@@ -123,16 +123,23 @@ impl Instance {
     }
 
     /// The partitions of the subscription or the assignment that were created after it.
-    pub(super) fn new_partitions(&self, state: &State) -> Vec<Place> {
+    pub(super) fn new_partitions(&self, state: &State) -> Vec<ConsumedPartition> {
         let image = self.access.image();
-        let mut places = match &state.membership {
+        let mut topic_partitions = match &state.membership {
             Some(membership) => membership.subscription.borrow().partitions(&self.access),
-            None => state.reader.places().filter(|place| place.find_in(&image).is_some()).cloned().collect(),
+            None => state
+                .reader
+                .topic_partitions()
+                .filter(|topic_partition| topic_partition.find_in(&image).is_some())
+                .cloned()
+                .collect(),
         };
         let horizon = self.horizon.borrow();
-        places.retain(|place| horizon.is_new(place, &image));
-        places.retain(|place| image.topic(&place.topic).is_some_and(|topic| !is_being_restored(topic, &image)));
-        places
+        topic_partitions.retain(|topic_partition| horizon.is_new(topic_partition, &image));
+        topic_partitions.retain(|topic_partition| {
+            image.topic(&topic_partition.topic).is_some_and(|topic| !is_being_restored(topic, &image))
+        });
+        topic_partitions
     }
 
     /// Precedes a change of the subscription or the assignment.
@@ -142,26 +149,41 @@ impl Instance {
     }
 
     /// Replaces the partitions. One that stays keeps its position, unless `committed` has it.
-    pub(super) fn take_over(&self, state: &mut State, places: Vec<Place>, committed: Positions) -> Result<()> {
+    pub(super) fn take_over(
+        &self,
+        state: &mut State,
+        topic_partitions: Vec<ConsumedPartition>,
+        committed: Positions,
+    ) -> Result<()> {
         let image = self.access.image();
         let horizon = self.horizon.borrow();
-        let starts_anew = |place: &&Place| !state.reader.has(place) && !committed.contains_key(place);
-        let new: Vec<_> =
-            places.iter().filter(starts_anew).filter(|place| horizon.is_new(place, &image)).cloned().collect();
+        let starts_anew = |topic_partition: &&ConsumedPartition| {
+            !state.reader.has(topic_partition) && !committed.contains_key(topic_partition)
+        };
+        let new: Vec<_> = topic_partitions
+            .iter()
+            .filter(starts_anew)
+            .filter(|topic_partition| horizon.is_new(topic_partition, &image))
+            .cloned()
+            .collect();
 
-        state.reader.assign(places, &committed)?;
+        state.reader.assign(topic_partitions, &committed)?;
         if state.reader.resets_to_end() {
-            new.iter().for_each(|place| state.reader.seek(place, Start::Beginning));
+            new.iter().for_each(|topic_partition| state.reader.seek(topic_partition, Start::Beginning));
         }
 
         state.offer = None;
-        let is_kept = |place: &Place| state.reader.has(place) && !committed.contains_key(place);
-        for place in state.pages.unconfirmed_starts().keys().filter(|place| !is_kept(place)) {
-            state.pages.forget_start(place);
+        let is_kept = |topic_partition: &ConsumedPartition| {
+            state.reader.has(topic_partition) && !committed.contains_key(topic_partition)
+        };
+        for topic_partition in
+            state.pages.unconfirmed_starts().keys().filter(|topic_partition| !is_kept(topic_partition))
+        {
+            state.pages.forget_start(topic_partition);
         }
         state.commits.sought.retain(is_kept);
-        state.commits.known.retain(|place, _| is_kept(place));
-        state.commits.overtaken.retain(|place, _| state.reader.has(place));
+        state.commits.known.retain(|topic_partition, _| is_kept(topic_partition));
+        state.commits.overtaken.retain(|topic_partition, _| state.reader.has(topic_partition));
         state.commits.failure = None;
         state.note_stored(committed);
         Ok(())
@@ -231,13 +253,13 @@ impl State {
 
     /// Their offsets must not be committed to a later topic of the same name.
     fn forget_deleted_topics(&mut self) {
-        for place in self.reader.take_deleted() {
+        for topic_partition in self.reader.take_deleted() {
             self.offer = None;
-            self.pages.forget_start(&place);
-            self.commits.known.remove(&place);
-            self.commits.sought.remove(&place);
-            self.commits.overtaken.remove(&place);
-            self.commits.deleted.insert(place);
+            self.pages.forget_start(&topic_partition);
+            self.commits.known.remove(&topic_partition);
+            self.commits.sought.remove(&topic_partition);
+            self.commits.overtaken.remove(&topic_partition);
+            self.commits.deleted.insert(topic_partition);
         }
     }
 
@@ -251,16 +273,18 @@ impl State {
 
     async fn adopt_topics(&mut self) -> Result<()> {
         let image = self.reader.access().image();
-        let awaited = by_topic(self.reader.places().filter(|place| !self.reader.is_adopted(place)));
+        let awaited =
+            by_topic(self.reader.topic_partitions().filter(|topic_partition| !self.reader.is_adopted(topic_partition)));
         for (name, indexes) in awaited {
             let Some(topic) = image.topic(&name).filter(|topic| !is_being_restored(topic, &image)) else { continue };
 
             // A restore or a link brings the group's offsets along.
             if topic.origin.is_some() || topic.mirror.is_some() {
-                let places = indexes.into_iter().map(|index| Place::new(&name, index));
-                let places: Vec<_> = places.filter(|place| !self.commits.sought.contains(place)).collect();
-                let committed = committed_positions(&self.participant()?, &places).await?;
-                committed.iter().for_each(|(place, position)| self.reader.resume(place, *position));
+                let topic_partitions = indexes.into_iter().map(|index| ConsumedPartition::new(&name, index));
+                let topic_partitions: Vec<_> =
+                    topic_partitions.filter(|topic_partition| !self.commits.sought.contains(topic_partition)).collect();
+                let committed = committed_positions(&self.participant()?, &topic_partitions).await?;
+                committed.iter().for_each(|(topic_partition, position)| self.reader.resume(topic_partition, *position));
                 self.note_stored(committed);
             }
             self.reader.adopt(topic);
@@ -280,18 +304,18 @@ impl State {
         Bytes::from_owner(PageBody { bytes, _unsent: Arc::clone(&self.unsent_page) })
     }
 
-    pub(super) fn seek(&mut self, place: &Place, start: Start) {
+    pub(super) fn seek(&mut self, topic_partition: &ConsumedPartition, start: Start) {
         self.offer = None;
-        self.pages.forget_start(place);
-        self.commits.sought.insert(place.clone());
-        self.reader.seek(place, start);
+        self.pages.forget_start(topic_partition);
+        self.commits.sought.insert(topic_partition.clone());
+        self.reader.seek(topic_partition, start);
     }
 
     /// `received` is the last page that has reached the client, if it says so. A lost page is read again.
     pub(super) fn begin_poll(&mut self, received: Option<u64>) -> Result<()> {
         self.commits.deleted.clear();
-        for (place, position) in self.pages.settle(received)? {
-            self.reader.resume(&place, position);
+        for (topic_partition, position) in self.pages.settle(received)? {
+            self.reader.resume(&topic_partition, position);
         }
         self.offer = None;
         self.confirms_pages = received.is_some();
@@ -306,7 +330,7 @@ impl State {
 
     pub(super) fn offer(&mut self, records: Vec<Found>) -> Offered {
         let id = OfferId(self.pages.issue_number());
-        let ends = records.into_iter().map(|found| (found.place, found.next)).collect();
+        let ends = records.into_iter().map(|found| (found.topic_partition, found.next)).collect();
         let (ending, has_ended) = oneshot::channel();
         self.offer = Some(Offer { id, ends, _ending: ending });
         Offered { id, has_ended }
@@ -316,9 +340,9 @@ impl State {
     pub(super) fn accept(&mut self, id: OfferId) -> bool {
         let Some(Offer { ends, .. }) = self.offer.take_if(|offer| offer.id == id) else { return false };
         let mut starts = self.reader.positions();
-        starts.retain(|place, _| ends.contains_key(place));
+        starts.retain(|topic_partition, _| ends.contains_key(topic_partition));
         self.pages.note_sent(id.0, starts);
-        ends.iter().for_each(|(place, next)| self.reader.advance(place, *next));
+        ends.iter().for_each(|(topic_partition, next)| self.reader.advance(topic_partition, *next));
         true
     }
 }

@@ -17,7 +17,7 @@ use super::access::Access;
 use super::commits::committed_positions;
 use super::instance::{Instance, Standing};
 use super::reader::check_partition_count;
-use super::{Place, is_being_restored};
+use super::{ConsumedPartition, is_being_restored};
 use crate::budget::Held;
 use crate::error::{Code, Error, Result, retrying};
 use crate::limits::{INSTANCE_PARTITIONS_MAX, RETRY_PAUSE};
@@ -59,14 +59,14 @@ struct Member {
 
 impl Subscription {
     /// Those that exist.
-    pub(super) fn partitions(&self, access: &Access) -> Vec<Place> {
+    pub(super) fn partitions(&self, access: &Access) -> Vec<ConsumedPartition> {
         let image = access.image();
-        let mut places = Vec::new();
+        let mut topic_partitions = Vec::new();
         for name in self.topics(access).unwrap_or_default() {
             let count = image.topic(&name).map_or(0, |topic| topic.partitions.len());
-            places.extend((0..).take(count).map(|index| Place::new(&name, index)));
+            topic_partitions.extend((0..).take(count).map(|index| ConsumedPartition::new(&name, index)));
         }
-        places
+        topic_partitions
     }
 
     /// A pattern matches the topics that the user may read. A member would keep a restore from setting its offsets.
@@ -183,15 +183,18 @@ impl Member {
 
     async fn take_over(&self, joined: &Joined, topics: &[String]) -> Result<()> {
         check_partition_count(joined.partitions.values().map(Vec::len).sum())?;
-        let places =
-            joined.partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| Place::new(topic, *index)));
-        let places: Vec<_> = places.collect();
+        let topic_partitions = joined
+            .partitions
+            .iter()
+            .flat_map(|(topic, indexes)| indexes.iter().map(|index| ConsumedPartition::new(topic, *index)));
+        let topic_partitions: Vec<_> = topic_partitions.collect();
         self.merge_horizons().await?;
-        let mut committed = retrying(async || committed_positions(&self.participant(), &places).await).await?;
+        let mut committed =
+            retrying(async || committed_positions(&self.participant(), &topic_partitions).await).await?;
 
         let mut state = self.instance.lock().await?;
-        committed.retain(|place, _| !(joined.is_seamless && state.reader.has(place)));
-        self.instance.take_over(&mut state, places, committed)?;
+        committed.retain(|topic_partition, _| !(joined.is_seamless && state.reader.has(topic_partition)));
+        self.instance.take_over(&mut state, topic_partitions, committed)?;
         self.has_taken_over.set(true);
         if self.topics()? != topics {
             return Err(Code::WrongState.because("The subscription has changed."));

@@ -34,14 +34,14 @@ pub(crate) use self::instances::Instances;
 pub(crate) use self::unpack::Unpacker;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct ConsumedPartition {
     topic: Rc<str>,
     partition: i32,
 }
 
-type Positions = BTreeMap<Place, Position>;
+type Positions = BTreeMap<ConsumedPartition, Position>;
 
-impl Place {
+impl ConsumedPartition {
     fn new(topic: &str, partition: i32) -> Self {
         Self { topic: topic.into(), partition }
     }
@@ -56,10 +56,10 @@ fn is_being_restored(topic: &Topic, image: &ClusterImage) -> bool {
     topic.origin.as_ref().is_some_and(|origin| image.remote.restoring == Some(origin.seed))
 }
 
-fn by_topic<'a>(places: impl IntoIterator<Item = &'a Place>) -> Partitions {
+fn by_topic<'a>(topic_partitions: impl IntoIterator<Item = &'a ConsumedPartition>) -> Partitions {
     let mut partitions = Partitions::new();
-    for place in places {
-        partitions.entry(place.topic.to_string()).or_default().push(place.partition);
+    for topic_partition in topic_partitions {
+        partitions.entry(topic_partition.topic.to_string()).or_default().push(topic_partition.partition);
     }
     partitions
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use thalweg_messages::relay::Birth;
 
-use super::{Place, Positions};
+use super::{ConsumedPartition, Positions};
 use crate::error::{Code, Result};
 
 /// An instance's numbers follow from its birth, and so differ from its predecessor's. They stay exact in JavaScript.
@@ -98,9 +98,9 @@ impl Pages {
     }
 
     /// Leaves a partition out of a repetition of the last page.
-    pub(super) fn forget_start(&mut self, place: &Place) {
+    pub(super) fn forget_start(&mut self, topic_partition: &ConsumedPartition) {
         if let Some(sent) = &mut self.unconfirmed {
-            sent.starts.remove(place);
+            sent.starts.remove(topic_partition);
         }
     }
 }

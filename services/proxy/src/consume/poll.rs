@@ -139,7 +139,7 @@ async fn look(state: &mut State, room: Room) -> Result<Vec<Found>> {
         return Ok(Vec::new());
     }
     state.participant()?;
-    if state.membership.is_none() && state.reader.places().next().is_none() {
+    if state.membership.is_none() && state.reader.topic_partitions().next().is_none() {
         return Err(Code::WrongState.because("The instance has no subscription and no assignments."));
     }
     state.route().await?;

@@ -21,7 +21,7 @@ use super::access::Access;
 use super::fetcher::{Fetch, LeaderFetcher, Means, Pace, Response};
 use super::routing::Routing;
 use super::unpack::{Room, UnpackGuard, Unpacked, Wish};
-use super::{Place, Positions};
+use super::{ConsumedPartition, Positions};
 use crate::Proxy;
 use crate::budget::Held;
 use crate::error::{Code, Error, Result};
@@ -37,7 +37,7 @@ pub(super) struct Reader {
     /// fetchers.
     fetchers: BTreeMap<i32, LeaderFetcher>,
     /// From these moments on, the leaders have had records after the positions, and have sent none.
-    starved: BTreeMap<Place, Instant>,
+    starved: BTreeMap<ConsumedPartition, Instant>,
     /// Leaders and partitions take turns in coming first.
     guard: usize,
     /// The reason why some partition cannot be read, and the start of that.
@@ -54,7 +54,7 @@ struct Page {
 
 /// A record that its consumer has not got yet.
 pub(super) struct Found {
-    pub(super) place: Place,
+    pub(super) topic_partition: ConsumedPartition,
     pub(super) record: Record,
     /// The position after it, and after the transaction markers that follow it.
     pub(super) next: Position,
@@ -62,7 +62,7 @@ pub(super) struct Found {
 
 /// Offsets that were deleted before the reader reached them.
 pub(super) struct Gap {
-    pub(super) place: Place,
+    pub(super) topic_partition: ConsumedPartition,
     pub(super) offsets: Range<i64>,
 }
 
@@ -106,39 +106,41 @@ impl Reader {
         self.routing.config.reset == Some(Start::End)
     }
 
-    pub(super) fn places(&self) -> impl Iterator<Item = &Place> {
+    pub(super) fn topic_partitions(&self) -> impl Iterator<Item = &ConsumedPartition> {
         self.routing.cursors.keys()
     }
 
-    pub(super) fn has(&self, place: &Place) -> bool {
-        self.routing.cursors.contains_key(place)
+    pub(super) fn has(&self, topic_partition: &ConsumedPartition) -> bool {
+        self.routing.cursors.contains_key(topic_partition)
     }
 
-    pub(super) fn cursor(&self, place: &Place) -> Option<&Cursor> {
-        self.routing.cursor(place)
+    pub(super) fn cursor(&self, topic_partition: &ConsumedPartition) -> Option<&Cursor> {
+        self.routing.cursor(topic_partition)
     }
 
     /// Those that are known, in the partitions that exist.
     pub(super) fn positions(&self) -> Positions {
         let image = self.access().image();
-        let read = self.routing.all().filter(|(place, _)| self.is_adopted(place) && place.find_in(&image).is_some());
-        read.filter_map(|(place, cursor)| Some((place.clone(), cursor.position()?))).collect()
+        let read = self.routing.all().filter(|(topic_partition, _)| {
+            self.is_adopted(topic_partition) && topic_partition.find_in(&image).is_some()
+        });
+        read.filter_map(|(topic_partition, cursor)| Some((topic_partition.clone(), cursor.position()?))).collect()
     }
 
     /// Replaces the partitions. One that stays keeps its position, unless `starts` has another.
-    pub(super) fn assign(&mut self, places: Vec<Place>, starts: &Positions) -> Result<()> {
-        check_partition_count(places.len())?;
-        self.memory = (!places.is_empty())
-            .then(|| self.means.access.memory.take(places.len() * PARTITION_MEMORY_BYTES))
+    pub(super) fn assign(&mut self, topic_partitions: Vec<ConsumedPartition>, starts: &Positions) -> Result<()> {
+        check_partition_count(topic_partitions.len())?;
+        self.memory = (!topic_partitions.is_empty())
+            .then(|| self.means.access.memory.take(topic_partitions.len() * PARTITION_MEMORY_BYTES))
             .transpose()?;
 
         let mut before = std::mem::take(&mut self.routing.cursors);
-        for place in BTreeSet::from_iter(places) {
-            let cursor = match (starts.get(&place), before.remove(&place)) {
+        for topic_partition in BTreeSet::from_iter(topic_partitions) {
+            let cursor = match (starts.get(&topic_partition), before.remove(&topic_partition)) {
                 (None, Some(kept)) => kept,
                 (start, _) => Cursor::assigned(start.copied(), None, &self.routing.config).ok(),
             };
-            self.routing.cursors.insert(place, cursor);
+            self.routing.cursors.insert(topic_partition, cursor);
         }
         self.routing.cursors.values_mut().flatten().for_each(|cursor| cursor.leader = None);
         self.routing.prune();
@@ -152,47 +154,50 @@ impl Reader {
         self.routing.adopt(&topic.name, topic.id);
     }
 
-    pub(super) fn is_adopted(&self, place: &Place) -> bool {
-        self.routing.id_of(&place.topic).is_some()
+    pub(super) fn is_adopted(&self, topic_partition: &ConsumedPartition) -> bool {
+        self.routing.id_of(&topic_partition.topic).is_some()
     }
 
-    pub(super) fn seek(&mut self, place: &Place, start: Start) {
+    pub(super) fn seek(&mut self, topic_partition: &ConsumedPartition, start: Start) {
         let config = &self.routing.config;
-        if let Some(slot) = self.routing.cursors.get_mut(place) {
+        if let Some(slot) = self.routing.cursors.get_mut(topic_partition) {
             slot.get_or_insert_with(|| Cursor::new(start, config)).seek(start, config);
         }
         self.start_over();
     }
 
     /// Continues after a record that was delivered.
-    pub(super) fn resume(&mut self, place: &Place, position: Position) {
-        self.seek(place, Start::Offset(position.offset));
-        if let Some(cursor) = self.routing.cursor_mut(place) {
+    pub(super) fn resume(&mut self, topic_partition: &ConsumedPartition, position: Position) {
+        self.seek(topic_partition, Start::Offset(position.offset));
+        if let Some(cursor) = self.routing.cursor_mut(topic_partition) {
             cursor.move_to(position);
         }
     }
 
-    pub(super) fn take_deleted(&mut self) -> Vec<Place> {
+    pub(super) fn take_deleted(&mut self) -> Vec<ConsumedPartition> {
         self.routing.take_deleted(&self.means.access.image())
     }
 
     /// The gaps that [`Self::route`] has moved past after the last call.
     pub(super) fn take_gaps(&mut self) -> Vec<Gap> {
         let resets = std::mem::take(&mut self.routing.resets).into_iter();
-        resets.filter(|(_, offsets)| !offsets.is_empty()).map(|(place, offsets)| Gap { place, offsets }).collect()
+        resets
+            .filter(|(_, offsets)| !offsets.is_empty())
+            .map(|(topic_partition, offsets)| Gap { topic_partition, offsets })
+            .collect()
     }
 
     /// Whether the partition's offset was out of range after the last [`Self::take_gaps`].
-    pub(super) fn was_reset(&self, place: &Place) -> bool {
-        self.routing.resets.contains_key(place)
+    pub(super) fn was_reset(&self, topic_partition: &ConsumedPartition) -> bool {
+        self.routing.resets.contains_key(topic_partition)
     }
 
     pub(super) fn topic_id(&self, topic: &str) -> Option<uuid::Uuid> {
         self.routing.id_of(topic)
     }
 
-    pub(super) fn forget_reset(&mut self, place: &Place) {
-        self.routing.resets.remove(place);
+    pub(super) fn forget_reset(&mut self, topic_partition: &ConsumedPartition) {
+        self.routing.resets.remove(topic_partition);
     }
 
     fn start_over(&mut self) {
@@ -203,8 +208,8 @@ impl Reader {
     }
 
     /// Moves past records that go into a response.
-    pub(super) fn advance(&mut self, place: &Place, next: Position) {
-        if let Some(cursor) = self.routing.cursor_mut(place) {
+    pub(super) fn advance(&mut self, topic_partition: &ConsumedPartition, next: Position) {
+        if let Some(cursor) = self.routing.cursor_mut(topic_partition) {
             cursor.advance(next);
         }
     }
@@ -218,10 +223,13 @@ impl Reader {
     }
 
     /// Fails while a chosen partition is to begin at its end, and that is not known.
-    pub(super) fn require_known_ends(&self, is_chosen: impl Fn(&Place, &Cursor) -> bool) -> Result<()> {
+    pub(super) fn require_known_ends(&self, is_chosen: impl Fn(&ConsumedPartition, &Cursor) -> bool) -> Result<()> {
         let image = self.access().image();
-        for (place @ Place { topic, partition }, cursor) in self.routing.all() {
-            if cursor.start() == Start::End && place.find_in(&image).is_some() && is_chosen(place, cursor) {
+        for (topic_partition @ ConsumedPartition { topic, partition }, cursor) in self.routing.all() {
+            if cursor.start() == Start::End
+                && topic_partition.find_in(&image).is_some()
+                && is_chosen(topic_partition, cursor)
+            {
                 return Err(Code::Unavailable
                     .because(format_args!("No leader has reported the end of {topic}-{partition}. Try again.")));
             }
@@ -239,7 +247,9 @@ impl Reader {
 
     fn end_hindrance_if_routed(&mut self) {
         let image = self.access().image();
-        if self.hindrance.is_some() && self.routing.unrouted().all(|place| place.find_in(&image).is_none()) {
+        if self.hindrance.is_some()
+            && self.routing.unrouted().all(|topic_partition| topic_partition.find_in(&image).is_none())
+        {
             self.hindrance = None;
         }
     }
@@ -270,7 +280,8 @@ impl Reader {
 
     /// Names a partition whose stored records have not come for this long.
     pub(super) fn starvation(&self, time: Duration) -> Option<Error> {
-        let (Place { topic, partition }, _) = self.starved.iter().find(|(_, began)| began.elapsed() >= time)?;
+        let (ConsumedPartition { topic, partition }, _) =
+            self.starved.iter().find(|(_, began)| began.elapsed() >= time)?;
         Some(Code::Unavailable.because(format_args!(
             "The leader of {topic}-{partition} cannot read its records yet, as when the remote store is slow. Try again."
         )))
@@ -279,7 +290,9 @@ impl Reader {
     /// The fetched records after the positions. Leaders that have none left get their next fetch.
     pub(super) async fn peek(&mut self, room: Room) -> Result<Vec<Found>> {
         let leaders: BTreeSet<_> = self.routing.all().filter_map(|(_, cursor)| cursor.leader).collect();
-        self.starved.retain(|place, _| self.routing.cursor(place).is_some_and(|cursor| cursor.leader.is_some()));
+        self.starved.retain(|topic_partition, _| {
+            self.routing.cursor(topic_partition).is_some_and(|cursor| cursor.leader.is_some())
+        });
         self.fetchers.retain(|leader, _| leaders.contains(leader));
         if leaders.is_empty() {
             // If all partitions are absent, no response will end it.
@@ -320,10 +333,10 @@ impl Reader {
 
     fn fetch(&mut self, leader: i32, pace: Pace, bytes_max: usize) {
         let led = self.in_turn(self.routing.all().filter(|(_, cursor)| cursor.leader == Some(leader)).collect());
-        let partition = |(place, cursor): &(&Place, &Cursor)| {
+        let partition = |(topic_partition, cursor): &(&ConsumedPartition, &Cursor)| {
             let position = cursor.position()?;
             let partition = FetchPartition::default()
-                .with_partition(place.partition)
+                .with_partition(topic_partition.partition)
                 .with_current_leader_epoch(cursor.leader_epoch.unwrap_or(-1))
                 .with_fetch_offset(position.offset)
                 .with_last_fetched_epoch(position.epoch.unwrap_or(-1))
@@ -350,12 +363,12 @@ impl Reader {
         for fetched in view.partitions() {
             let fetched = fetched.map_err(|error| Code::Failed.because(error))?;
             let TopicView::Id(id) = fetched.topic else { continue };
-            let Some(place) = self.routing.find(id, fetched.index.0, leader) else { continue };
+            let Some(topic_partition) = self.routing.find(id, fetched.index.0, leader) else { continue };
             if fetched.error_code != 0 {
-                self.handle_refusal(&place, fetched.error_code)?;
+                self.handle_refusal(&topic_partition, fetched.error_code)?;
                 continue;
             }
-            let Some(cursor) = self.routing.cursor_mut(&place) else { continue };
+            let Some(cursor) = self.routing.cursor_mut(&topic_partition) else { continue };
             if let Some((epoch, end)) = fetched.divergence {
                 // The log may have lost records that were delivered, and others may have their offsets.
                 cursor.handle_epoch_end(Position { offset: end.0, epoch: known(epoch.0) });
@@ -367,10 +380,10 @@ impl Reader {
             }
             let Some(position) = cursor.position() else { continue };
             let end = if self.reads_committed() { fetched.last_stable_offset } else { fetched.high_watermark };
-            let is_behind = self.read_partition(response, &fetched, &place, position, page).await? < end.0;
+            let is_behind = self.read_partition(response, &fetched, &topic_partition, position, page).await? < end.0;
             let is_starved = is_behind && had_room;
             if is_starved || !is_behind || !fetched.records.is_empty() {
-                self.note_starvation(&place, is_starved);
+                self.note_starvation(&topic_partition, is_starved);
             }
             if is_behind && !is_starved {
                 pace = Pace::Prompt;
@@ -384,16 +397,16 @@ impl Reader {
         Ok((page.found.len() == records_before).then_some(pace))
     }
 
-    fn note_starvation(&mut self, place: &Place, is_starved: bool) {
+    fn note_starvation(&mut self, topic_partition: &ConsumedPartition, is_starved: bool) {
         if is_starved {
-            self.starved.entry(place.clone()).or_insert_with(Instant::now);
+            self.starved.entry(topic_partition.clone()).or_insert_with(Instant::now);
         } else {
-            self.starved.remove(place);
+            self.starved.remove(topic_partition);
         }
     }
 
-    fn handle_refusal(&mut self, place: &Place, code: i16) -> Result<()> {
-        let Some(slot) = self.routing.cursors.get_mut(place) else { return Ok(()) };
+    fn handle_refusal(&mut self, topic_partition: &ConsumedPartition, code: i16) -> Result<()> {
+        let Some(slot) = self.routing.cursors.get_mut(topic_partition) else { return Ok(()) };
         let Some(cursor) = slot.as_mut() else { return Ok(()) };
         cursor.leader = None;
         match ErrorCode::from_code(code) {
@@ -410,7 +423,8 @@ impl Reader {
                 Ok(())
             }
             Some(ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition) => Ok(()),
-            _ => check(&format!("{}-{}", place.topic, place.partition), code).or_else(|error| self.note(error.into())),
+            _ => check(&format!("{}-{}", topic_partition.topic, topic_partition.partition), code)
+                .or_else(|error| self.note(error.into())),
         }
     }
 
@@ -419,7 +433,7 @@ impl Reader {
         &mut self,
         response: &Response,
         fetched: &FetchedPartition<'_>,
-        place: &Place,
+        topic_partition: &ConsumedPartition,
         from: Position,
         page: &mut Page,
     ) -> Result<i64> {
@@ -431,7 +445,7 @@ impl Reader {
         page.room = room;
         page.found.extend(records.into_iter().map(|record| {
             let next = Position { offset: record.offset.0 + 1, epoch: None };
-            Found { place: place.clone(), record, next }
+            Found { topic_partition: topic_partition.clone(), record, next }
         }));
         let position = end?;
 
@@ -440,7 +454,7 @@ impl Reader {
         match found.last_mut() {
             Some(last) => last.next = position,
             // Only markers and aborted records were passed.
-            None => self.advance(place, position),
+            None => self.advance(topic_partition, position),
         }
         Ok(position.offset)
     }

@@ -28,8 +28,10 @@ pub(super) async fn reserve(call: &Call, page: &[Found]) -> Result<Reservation> 
 /// One line for each of the first records: at least one, if there is any.
 pub(super) async fn lines(call: &Call, format: Format, page: &[Found]) -> Result<Vec<Vec<u8>>> {
     // The fetch had the rights of the instance's creator, at an earlier time.
-    for first in page.chunk_by(|one, next| one.place.topic == next.place.topic).filter_map(<[_]>::first) {
-        call.require(Operation::Read, ResourceType::Topic, &first.place.topic)?;
+    for first in
+        page.chunk_by(|one, next| one.topic_partition.topic == next.topic_partition.topic).filter_map(<[_]>::first)
+    {
+        call.require(Operation::Read, ResourceType::Topic, &first.topic_partition.topic)?;
     }
     let texts = match (format, page) {
         (_, [huge, ..]) if huge.is_omitted() => return Ok(vec![omitted(huge)]),
@@ -97,7 +99,7 @@ async fn decode(call: &Call, page: &[Found]) -> Result<Vec<Text>> {
             texts.push(Some(unreadable(found.part(side), "it names no schema")));
             continue;
         };
-        match sources.get(call, framed.key, &found.place.topic, side).await? {
+        match sources.get(call, framed.key, &found.topic_partition.topic, side).await? {
             Ok(source) => {
                 let start = bytes.len();
                 framed.put_body(source.format, &mut bytes);
@@ -140,9 +142,13 @@ impl<'a> Sources<'a> {
 }
 
 /// The start of a record's object.
-fn opening(Found { place, record, .. }: &Found) -> Vec<u8> {
+fn opening(Found { topic_partition, record, .. }: &Found) -> Vec<u8> {
     // A topic's name needs no escapes.
-    format!(r#"{{"topic":"{}","partition":{},"offset":{}"#, place.topic, place.partition, record.offset.0).into_bytes()
+    format!(
+        r#"{{"topic":"{}","partition":{},"offset":{}"#,
+        topic_partition.topic, topic_partition.partition, record.offset.0
+    )
+    .into_bytes()
 }
 
 fn omitted(found: &Found) -> Vec<u8> {

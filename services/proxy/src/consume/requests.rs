@@ -17,7 +17,7 @@ use super::commits::committed_positions;
 use super::instance::Standing;
 use super::membership::{Membership, Subscription, Wanted};
 use super::reader::{Reader, check_partition_count};
-use super::{Place, by_topic, instances};
+use super::{ConsumedPartition, by_topic, instances};
 use crate::error::{Code, Error, Result, retrying};
 use crate::formats::json::{self, List, Loose};
 use crate::http::{Call, Reply};
@@ -43,12 +43,12 @@ struct Partitions {
 }
 
 impl Entry {
-    fn place(&self) -> Result<Place> {
+    fn topic_partition(&self) -> Result<ConsumedPartition> {
         require_topic_name(&self.topic)?;
         if self.partition.0 < 0 {
             Err(Error::no_partition(&self.topic, self.partition.0))
         } else {
-            Ok(Place::new(&self.topic, self.partition.0))
+            Ok(ConsumedPartition::new(&self.topic, self.partition.0))
         }
     }
 
@@ -64,12 +64,12 @@ fn require_topic_name(name: &str) -> Result<()> {
 }
 
 /// Each partition once, in the order of its first entry. `None` for a request without a body, which changes nothing.
-fn places_in(call: &Call) -> Result<Option<Vec<Place>>> {
+fn topic_partitions_in(call: &Call) -> Result<Option<Vec<ConsumedPartition>>> {
     let Some(List(entries)) = call.json::<Partitions>()?.partitions else { return Ok(None) };
-    let mut places: Vec<_> = entries.iter().map(Entry::place).collect::<Result<_>>()?;
+    let mut topic_partitions: Vec<_> = entries.iter().map(Entry::topic_partition).collect::<Result<_>>()?;
     let mut seen = BTreeSet::new();
-    places.retain(|place| seen.insert(place.clone()));
-    Ok(Some(places))
+    topic_partitions.retain(|topic_partition| seen.insert(topic_partition.clone()));
+    Ok(Some(topic_partitions))
 }
 
 /// `None` for an empty list of topics.
@@ -132,7 +132,7 @@ pub(crate) async fn subscribe(call: &Call) -> Result<Reply> {
             // The request ends at any wait if its client leaves. The client's retry must then still be a change.
             present.replace(subscription);
         }
-        None if state.reader.places().next().is_some() => {
+        None if state.reader.topic_partitions().next().is_some() => {
             return Err(Code::WrongState.because("The instance has assignments. DELETE its subscription first."));
         }
         None => {
@@ -163,9 +163,11 @@ pub(crate) async fn unsubscribe(call: &Call) -> Result<Reply> {
 
 pub(crate) async fn assign(call: &Call) -> Result<Reply> {
     let instance = instances::of(call)?;
-    let Some(places) = places_in(call)? else { return Ok(Reply::empty(204)) };
-    check_partition_count(places.len())?;
-    by_topic(&places).keys().try_for_each(|topic| call.require(Operation::Read, ResourceType::Topic, topic))?;
+    let Some(topic_partitions) = topic_partitions_in(call)? else { return Ok(Reply::empty(204)) };
+    check_partition_count(topic_partitions.len())?;
+    by_topic(&topic_partitions)
+        .keys()
+        .try_for_each(|topic| call.require(Operation::Read, ResourceType::Topic, topic))?;
     let mut state = instance.lock().await?;
     if state.membership.is_some() {
         return Err(Code::WrongState.because("The instance has a subscription. DELETE it first."));
@@ -173,12 +175,12 @@ pub(crate) async fn assign(call: &Call) -> Result<Reply> {
 
     instance.move_horizon(&state);
     let cover = state.usual_cover();
-    let kept: BTreeSet<_> = places.iter().collect();
-    let gives_up = state.reader.places().any(|place| !kept.contains(place));
+    let kept: BTreeSet<_> = topic_partitions.iter().collect();
+    let gives_up = state.reader.topic_partitions().any(|topic_partition| !kept.contains(topic_partition));
     let stored = instance.commit_at_end(&mut state, cover).await;
-    let mut committed = retrying(async || committed_positions(&state.participant()?, &places).await).await?;
-    committed.retain(|place, _| !state.reader.has(place));
-    instance.take_over(&mut state, places, committed)?;
+    let mut committed = retrying(async || committed_positions(&state.participant()?, &topic_partitions).await).await?;
+    committed.retain(|topic_partition, _| !state.reader.has(topic_partition));
+    instance.take_over(&mut state, topic_partitions, committed)?;
     instance.fix_starts(&mut state).await;
     if gives_up {
         stored?;
@@ -189,8 +191,11 @@ pub(crate) async fn assign(call: &Call) -> Result<Reply> {
 pub(crate) async fn assignments(call: &Call) -> Result<Reply> {
     let instance = instances::of(call)?;
     let state = instance.lock().await?;
-    let partitions: Vec<_> =
-        state.reader.places().map(|place| json!({"topic": &*place.topic, "partition": place.partition})).collect();
+    let partitions: Vec<_> = state
+        .reader
+        .topic_partitions()
+        .map(|topic_partition| json!({"topic": &*topic_partition.topic, "partition": topic_partition.partition}))
+        .collect();
     Ok(Reply::json(&json!({"partitions": partitions})))
 }
 
@@ -205,53 +210,61 @@ pub(crate) async fn seek(call: &Call) -> Result<Reply> {
     let request: Request = call.json()?;
     let mut starts = Vec::new();
     for entry in request.offsets.0 {
-        starts.push((entry.place()?, Start::Offset(entry.offset_from(0)?)));
+        starts.push((entry.topic_partition()?, Start::Offset(entry.offset_from(0)?)));
     }
     for entry in request.timestamps.0 {
         let unix_ms = crate::formats::parse_time(entry.timestamp.as_ref().map_or("", |text| &text.0))?;
-        starts.push((entry.place()?, Start::Time(unix_ms)));
+        starts.push((entry.topic_partition()?, Start::Time(unix_ms)));
     }
     move_to(call, |_| starts.clone()).await
 }
 
 pub(crate) async fn seek_beginning(call: &Call) -> Result<Reply> {
-    let Some(places) = places_in(call)? else { return Ok(Reply::empty(204)) };
-    move_to(call, |reader| each_at(Start::Beginning, &places, reader)).await
+    let Some(topic_partitions) = topic_partitions_in(call)? else { return Ok(Reply::empty(204)) };
+    move_to(call, |reader| each_at(Start::Beginning, &topic_partitions, reader)).await
 }
 
 pub(crate) async fn seek_end(call: &Call) -> Result<Reply> {
-    let Some(places) = places_in(call)? else { return Ok(Reply::empty(204)) };
-    move_to(call, |reader| each_at(Start::End, &places, reader)).await
+    let Some(topic_partitions) = topic_partitions_in(call)? else { return Ok(Reply::empty(204)) };
+    move_to(call, |reader| each_at(Start::End, &topic_partitions, reader)).await
 }
 
 /// As in Java's consumer, an empty list stands for all partitions.
-fn each_at(start: Start, places: &[Place], reader: &Reader) -> Vec<(Place, Start)> {
-    places.iter().chain(reader.places().filter(|_| places.is_empty())).map(|place| (place.clone(), start)).collect()
+fn each_at(start: Start, topic_partitions: &[ConsumedPartition], reader: &Reader) -> Vec<(ConsumedPartition, Start)> {
+    topic_partitions
+        .iter()
+        .chain(reader.topic_partitions().filter(|_| topic_partitions.is_empty()))
+        .map(|topic_partition| (topic_partition.clone(), start))
+        .collect()
 }
 
-async fn move_to(call: &Call, starts: impl Fn(&Reader) -> Vec<(Place, Start)>) -> Result<Reply> {
+async fn move_to(call: &Call, starts: impl Fn(&Reader) -> Vec<(ConsumedPartition, Start)>) -> Result<Reply> {
     let instance = instances::of(call)?;
     let mut state =
         retrying(async || instance.lock().await.and_then(|state| state.participant().map(drop).map(|()| state)))
             .await?;
     let starts = starts(&state.reader);
-    if let Some((Place { topic, partition }, _)) = starts.iter().find(|(place, _)| !state.reader.has(place)) {
+    if let Some((ConsumedPartition { topic, partition }, _)) =
+        starts.iter().find(|(topic_partition, _)| !state.reader.has(topic_partition))
+    {
         return Err(Code::WrongState.because(format_args!("{topic}-{partition} is not assigned to this instance.")));
     }
     let image = instance.access.image();
-    for (place, start) in &starts {
+    for (topic_partition, start) in &starts {
         // A partition that does not exist yet is empty. A later lookup of its end would skip its first records.
-        let is_end_of_absent = *start == Start::End && place.find_in(&image).is_none();
-        state.seek(place, if is_end_of_absent { Start::Beginning } else { *start });
+        let is_end_of_absent = *start == Start::End && topic_partition.find_in(&image).is_none();
+        state.seek(topic_partition, if is_end_of_absent { Start::Beginning } else { *start });
     }
     drop(state);
 
     // The end means this moment. Other failures are left to the next poll.
-    let moved: BTreeSet<_> = starts.into_iter().map(|(place, _)| place).collect();
+    let moved: BTreeSet<_> = starts.into_iter().map(|(topic_partition, _)| topic_partition).collect();
     let find_ends = async || {
         let mut state = instance.lock().await?;
         let routed = state.route().await;
-        let Err(unknown) = state.reader.require_known_ends(|place, _| moved.contains(place)) else { return Ok(()) };
+        let Err(unknown) = state.reader.require_known_ends(|topic_partition, _| moved.contains(topic_partition)) else {
+            return Ok(());
+        };
         match routed {
             // Another partition may lack an offset, which hinders no lookup.
             Err(error) if error.code != Code::WrongState => Err(error),
@@ -272,7 +285,7 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
 
     let instance = instances::of(call)?;
     let read = |entry: Entry| -> Result<Commit> {
-        let partition = entry.place()?.partition;
+        let partition = entry.topic_partition()?.partition;
         let position = Position { offset: entry.offset_from(-1)? + 1, epoch: None };
         // The protocol's strings are no longer. The coordinator applies its own, lower limit.
         if entry.metadata.as_ref().is_some_and(|text| i16::try_from(text.len()).is_err()) {
@@ -318,12 +331,12 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
 
 pub(crate) async fn committed(call: &Call) -> Result<Reply> {
     let outsider = Participant::new(call.client(), &instances::of(call)?.group);
-    let places = places_in(call)?.unwrap_or_default();
+    let topic_partitions = topic_partitions_in(call)?.unwrap_or_default();
 
     let mut body = br#"{"offsets":["#.to_vec();
     let mut room = call.reserve(body.len()).await?;
     let mut separator = "";
-    for some in places.chunks(OFFSETS_AT_ONCE) {
+    for some in topic_partitions.chunks(OFFSETS_AT_ONCE) {
         let partitions = by_topic(some);
         for commit in retrying(async || Ok(outsider.committed(&partitions).await?)).await? {
             body.extend_from_slice(separator.as_bytes());

@@ -14,7 +14,7 @@ use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::ErrorCode;
 use uuid::Uuid;
 
-use super::Place;
+use super::ConsumedPartition;
 use super::fetcher::LeaderFetcher;
 use crate::error::{Code, Result};
 
@@ -27,9 +27,9 @@ const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct Routing {
     pub(super) config: Config,
     /// With `auto.offset.reset=none`, a partition without a valid offset has no cursor.
-    pub(super) cursors: BTreeMap<Place, Option<Cursor>>,
+    pub(super) cursors: BTreeMap<ConsumedPartition, Option<Cursor>>,
     /// From each offset that was out of range to its replacement.
-    pub(super) resets: BTreeMap<Place, Range<i64>>,
+    pub(super) resets: BTreeMap<ConsumedPartition, Range<i64>>,
     /// The topics that the cursors belong to. No other topic is read.
     ids: HashMap<Rc<str>, Uuid>,
     names: HashMap<Uuid, Rc<str>>,
@@ -43,22 +43,22 @@ impl Routing {
         Self { config, ..Self::default() }
     }
 
-    pub(super) fn cursor(&self, place: &Place) -> Option<&Cursor> {
-        self.cursors.get(place)?.as_ref()
+    pub(super) fn cursor(&self, topic_partition: &ConsumedPartition) -> Option<&Cursor> {
+        self.cursors.get(topic_partition)?.as_ref()
     }
 
-    pub(super) fn cursor_mut(&mut self, place: &Place) -> Option<&mut Cursor> {
-        self.cursors.get_mut(place)?.as_mut()
+    pub(super) fn cursor_mut(&mut self, topic_partition: &ConsumedPartition) -> Option<&mut Cursor> {
+        self.cursors.get_mut(topic_partition)?.as_mut()
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = (&Place, &Cursor)> {
-        self.cursors.iter().filter_map(|(place, cursor)| Some((place, cursor.as_ref()?)))
+    pub(super) fn all(&self) -> impl Iterator<Item = (&ConsumedPartition, &Cursor)> {
+        self.cursors.iter().filter_map(|(topic_partition, cursor)| Some((topic_partition, cursor.as_ref()?)))
     }
 
     /// The partitions that lack a leader or an offset.
-    pub(super) fn unrouted(&self) -> impl Iterator<Item = &Place> {
+    pub(super) fn unrouted(&self) -> impl Iterator<Item = &ConsumedPartition> {
         let unrouted = self.cursors.iter().filter(|(_, cursor)| cursor.as_ref().is_none_or(|it| it.leader.is_none()));
-        unrouted.map(|(place, _)| place)
+        unrouted.map(|(topic_partition, _)| topic_partition)
     }
 
     pub(super) fn id_of(&self, topic: &str) -> Option<Uuid> {
@@ -66,9 +66,9 @@ impl Routing {
     }
 
     /// A fetched partition, if it is still read from this leader.
-    pub(super) fn find(&self, topic: Uuid, partition: i32, leader: i32) -> Option<Place> {
-        let place = Place { topic: Rc::clone(self.names.get(&topic)?), partition };
-        (self.cursor(&place)?.leader == Some(leader)).then_some(place)
+    pub(super) fn find(&self, topic: Uuid, partition: i32, leader: i32) -> Option<ConsumedPartition> {
+        let topic_partition = ConsumedPartition { topic: Rc::clone(self.names.get(&topic)?), partition };
+        (self.cursor(&topic_partition)?.leader == Some(leader)).then_some(topic_partition)
     }
 
     pub(super) fn adopt(&mut self, name: &str, id: Uuid) {
@@ -79,24 +79,26 @@ impl Routing {
 
     /// Forgets the topics and resets of partitions that were given up.
     pub(super) fn prune(&mut self) {
-        let read: BTreeSet<&str> = self.cursors.keys().map(|place| &*place.topic).collect();
+        let read: BTreeSet<&str> = self.cursors.keys().map(|topic_partition| &*topic_partition.topic).collect();
         self.ids.retain(|name, _| read.contains(&**name));
         self.names.retain(|_, name| read.contains(&**name));
-        self.resets.retain(|place, _| self.cursors.contains_key(place));
+        self.resets.retain(|topic_partition, _| self.cursors.contains_key(topic_partition));
     }
 
     /// Returns the partitions of the topics that were deleted after the last call. A later topic of such a name is
     /// read from its beginning, unless `auto.offset.reset` is `none`.
-    pub(super) fn take_deleted(&mut self, image: &ClusterImage) -> Vec<Place> {
+    pub(super) fn take_deleted(&mut self, image: &ClusterImage) -> Vec<ConsumedPartition> {
         let deleted: HashMap<_, _> = self.ids.extract_if(|_, id| image.topic_by_id(*id).is_none()).collect();
         self.names.retain(|_, name| !deleted.contains_key(&**name));
 
-        let mut places = Vec::new();
-        for (place, cursor) in self.cursors.iter_mut().filter(|(place, _)| deleted.contains_key(&place.topic)) {
+        let mut topic_partitions = Vec::new();
+        for (topic_partition, cursor) in
+            self.cursors.iter_mut().filter(|(topic_partition, _)| deleted.contains_key(&topic_partition.topic))
+        {
             *cursor = self.config.reset.map(|_| Cursor::new(Start::Beginning, &self.config));
-            places.push(place.clone());
+            topic_partitions.push(topic_partition.clone());
         }
-        places
+        topic_partitions
     }
 
     pub(super) fn forget(&mut self, leader: i32) {
@@ -116,7 +118,10 @@ impl Routing {
             self.last_check = Some(Instant::now());
             self.ids.keys().map(|name| &**name).collect()
         } else if self.last_run.is_none_or(|at| at.elapsed() >= PAUSE) {
-            self.unrouted().map(|place| &*place.topic).filter(|name| self.ids.contains_key(*name)).collect()
+            self.unrouted()
+                .map(|topic_partition| &*topic_partition.topic)
+                .filter(|name| self.ids.contains_key(*name))
+                .collect()
         } else {
             BTreeSet::new()
         };
@@ -155,7 +160,9 @@ impl Routing {
     /// Cursors leave their former leaders. The topic keeps only the partitions that are read, and are not stale.
     fn follow_leaders(&mut self, topic: &mut Topic) {
         topic.partitions.retain(|partition| {
-            let Some(slot) = self.cursors.get_mut(&Place::new(&topic.name, partition.index)) else { return false };
+            let Some(slot) = self.cursors.get_mut(&ConsumedPartition::new(&topic.name, partition.index)) else {
+                return false;
+            };
             let Some(cursor) = slot else { return true };
             let epoch_before = cursor.leader_epoch;
             if !cursor.accept_leader_epoch(partition.leader_epoch) {
@@ -175,19 +182,24 @@ impl Routing {
     async fn look_up(&mut self, client: &mut Client, topic: &Topic, leader: i32, indexes: &[i32]) -> Result<()> {
         let topics = [FetchedTopic::from(topic)];
         let mut lookups = Lookups::new(&topics, &self.config);
-        for (place, cursor) in self.cursors.range_mut(Place::new(&topic.name, 0)..=Place::new(&topic.name, i32::MAX)) {
+        for (topic_partition, cursor) in self
+            .cursors
+            .range_mut(ConsumedPartition::new(&topic.name, 0)..=ConsumedPartition::new(&topic.name, i32::MAX))
+        {
             if let Some(cursor) = cursor
-                && indexes.binary_search(&place.partition).is_ok()
+                && indexes.binary_search(&topic_partition.partition).is_ok()
             {
-                lookups.add((0, place.partition), cursor);
+                lookups.add((0, topic_partition.partition), cursor);
             }
         }
 
         let mut outcome = Ok(());
         while !lookups.is_done() {
-            for Outcome { place: (_, index), reset } in lookups.step(client, leader).await? {
+            for Outcome { key: (_, index), reset } in lookups.step(client, leader).await? {
                 match reset {
-                    Ok(moved) => self.resets.extend(moved.map(|moved| (Place::new(&topic.name, index), moved))),
+                    Ok(moved) => {
+                        self.resets.extend(moved.map(|moved| (ConsumedPartition::new(&topic.name, index), moved)))
+                    }
                     Err(error) => outcome = Err(error.into()),
                 }
             }
@@ -203,7 +215,7 @@ impl Routing {
         fetchers: &mut BTreeMap<i32, LeaderFetcher>,
     ) -> Result<()> {
         for index in indexes {
-            let Some(cursor) = self.cursor_mut(&Place::new(topic, *index)) else {
+            let Some(cursor) = self.cursor_mut(&ConsumedPartition::new(topic, *index)) else {
                 return Err(Code::WrongState.because(format_args!(
                     "{topic}-{index} has no valid offset, and auto.offset.reset is none. Set a position."
                 )));

@@ -76,15 +76,15 @@ impl Call<'_> {
                 return false;
             }
 
-            let place = (referrer.clone(), version.number);
-            match readable.get(&place) {
+            let version_key = (referrer.clone(), version.number);
+            match readable.get(&version_key) {
                 Some(false) => {}
                 None if !self.may_see(referrer) => {
-                    readable.insert(place.clone(), false);
-                    path.push((self.state.referrers(&place), place));
+                    readable.insert(version_key.clone(), false);
+                    path.push((self.state.referrers(&version_key), version_key));
                 }
                 Some(true) | None => {
-                    readable.extend(path.into_iter().map(|(_, place)| (place, true)));
+                    readable.extend(path.into_iter().map(|(_, version_key)| (version_key, true)));
                     return true;
                 }
             }

@@ -5,7 +5,7 @@ use thalweg_model::security::acl::Operation;
 use super::request::context_named;
 use super::{Call, Response};
 use crate::error::{Error, Result, refuse};
-use crate::model::{Deleted, Place, Record, Subject, Version};
+use crate::model::{Deleted, Record, Subject, Version, VersionKey};
 
 pub(super) fn answer_subject(call: &mut Call<'_>) -> Result<Response> {
     let (subject, is_hard) = (call.subject(Operation::Delete)?, call.request.flag("permanent"));
@@ -55,7 +55,7 @@ pub(super) fn version(call: &mut Call<'_>) -> Result<Response> {
 pub(super) fn context(call: &mut Call<'_>) -> Result<Response> {
     call.require_operator()?;
     let context = context_named(call.request.parameter(0))?;
-    if call.state.places_in(&context, Deleted::Included).next().is_some() {
+    if call.state.version_keys_in(&context, Deleted::Included).next().is_some() {
         refuse!(ContextNotEmpty, "The specified context '{}' is not empty.", context.context_name());
     }
     if call.state.contexts().contains(&context) {
@@ -106,10 +106,19 @@ impl Call<'_> {
     }
 
     /// References from within `going`, a subject or context that is deleted as a whole, do not count.
-    pub(super) fn require_unreferenced(&self, place: &Place, deleted: Deleted, going: Option<&Subject>) -> Result<()> {
+    pub(super) fn require_unreferenced(
+        &self,
+        version_key: &VersionKey,
+        deleted: Deleted,
+        going: Option<&Subject>,
+    ) -> Result<()> {
         let stays = |subject: &Subject| going.is_none_or(|going| !going.covers(subject));
-        if self.state.referrers(place).any(|(subject, version)| deleted.admits(version.is_deleted) && stays(subject)) {
-            let (subject, version) = place;
+        if self
+            .state
+            .referrers(version_key)
+            .any(|(subject, version)| deleted.admits(version.is_deleted) && stays(subject))
+        {
+            let (subject, version) = version_key;
             refuse!(
                 Referenced,
                 "One or more references exist to the schema {{magic=1,keytype=SCHEMA,subject={subject},version={version}}}."

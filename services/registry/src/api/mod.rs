@@ -31,7 +31,7 @@ pub(crate) use self::routes::ROUTES;
 pub(crate) use self::view::Response;
 use crate::error::{Result, refuse};
 use crate::limits::CHANGE_BYTES_MAX;
-use crate::model::{Encoded, IdGap, Place, Record, State, Version};
+use crate::model::{Encoded, IdGap, Record, State, Version, VersionKey};
 use crate::sources;
 
 /// All that a request depends on besides the state.
@@ -74,7 +74,7 @@ struct Call<'a> {
     /// The sum of the state's growths. Deletes do not lower it, because the response may hold what they remove.
     grown_bytes: usize,
     /// Whether the user may read these versions of hidden subjects. The request's own writes give it no further rights.
-    readable: RefCell<HashMap<Place, bool>>,
+    readable: RefCell<HashMap<VersionKey, bool>>,
     change: Change,
     is_lasting: bool,
 }

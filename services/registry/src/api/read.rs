@@ -181,8 +181,9 @@ pub(super) fn text_of_version(call: &mut Call<'_>) -> Result<Response> {
 
 pub(super) fn referrers(call: &mut Call<'_>) -> Result<Response> {
     let ((subject, version), deleted) = (call.find_version(Deleted::Included)?, call.request.deleted());
-    let place = (subject, version.number);
-    let referrers = call.state.referrers(&place).filter(|(of, it)| deleted.admits(it.is_deleted) && call.may_see(of));
+    let version_key = (subject, version.number);
+    let referrers =
+        call.state.referrers(&version_key).filter(|(of, it)| deleted.admits(it.is_deleted) && call.may_see(of));
     let ids: BTreeSet<_> = referrers.map(|(subject, version)| (subject.context(), version.id)).collect();
     Response::json(&call.request.page(ids.into_iter().map(|(_, id)| id), PAGE_ENTRIES_MAX)?)
 }

@@ -216,9 +216,10 @@ impl Call<'_> {
         let earlier =
             self.state.uses_in(subject, version.id).filter(|(_, old)| old.is_deleted && old.number < version.number);
         let earlier = earlier.map(|(_, old)| (subject.clone(), old.number));
-        let superseded: Vec<_> = earlier.filter(|place| self.state.referrers(place).next().is_none()).collect();
+        let superseded: Vec<_> =
+            earlier.filter(|version_key| self.state.referrers(version_key).next().is_none()).collect();
         self.write(Record::Version(subject.clone(), version.clone()));
-        superseded.into_iter().for_each(|place| self.write(Record::HardDelete(place)));
+        superseded.into_iter().for_each(|version_key| self.write(Record::HardDelete(version_key)));
         self.note("version", version.number);
         self.note("id", version.id);
         Ok(version)

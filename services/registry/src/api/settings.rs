@@ -8,7 +8,7 @@ use super::lookup::too_large;
 use super::{Call, Response};
 use crate::error::{Code, Error, Result, refuse};
 use crate::limits::{SCHEMA_BYTES_MAX, SUBJECT_BYTES_MAX};
-use crate::model::{Config, Deleted, Level, Mode, Place, Record, Subject};
+use crate::model::{Config, Deleted, Level, Mode, Record, Subject, VersionKey};
 
 /// The level has one name in a PUT and its response, and another everywhere else.
 const LEVEL_IN_PUT: &str = "compatibility";
@@ -163,12 +163,14 @@ pub(super) fn set_mode(call: &mut Call<'_>) -> Result<Response> {
 fn clear(call: &mut Call<'_>, scope: &Subject) -> Result<()> {
     // As in Confluent, the top level holds the subjects of all contexts.
     let scope = if is_top(scope) { &Subject::global() } else { scope };
-    if call.state.places_in(scope, Deleted::Hidden).next().is_some() {
+    if call.state.version_keys_in(scope, Deleted::Hidden).next().is_some() {
         refuse!(NotPermitted, "Cannot import since found existing subjects");
     }
-    let deleted: Vec<Place> = call.state.places_in(scope, Deleted::Only).collect();
+    let deleted: Vec<VersionKey> = call.state.version_keys_in(scope, Deleted::Only).collect();
     deleted.iter().try_for_each(|(subject, _)| call.require_unprotected(subject))?;
-    deleted.iter().try_for_each(|place| call.require_unreferenced(place, Deleted::Included, Some(scope)))?;
+    deleted
+        .iter()
+        .try_for_each(|version_key| call.require_unreferenced(version_key, Deleted::Included, Some(scope)))?;
     call.write_all(deleted.into_iter().rev().map(Record::HardDelete))
 }
 

@@ -19,5 +19,5 @@ pub(crate) use self::id_gap::IdGap;
 pub(crate) use self::kept_names::KeptNames;
 pub(crate) use self::record::{Encoded, Record};
 pub(crate) use self::settings::{Config, Level, Mode};
-pub(crate) use self::state::{Deleted, Place, State, Wanted};
+pub(crate) use self::state::{Deleted, State, VersionKey, Wanted};
 pub(crate) use self::subject::Subject;

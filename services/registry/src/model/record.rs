@@ -14,8 +14,8 @@ use thalweg_service::http::json::check_values;
 use uuid::Uuid;
 
 use super::{
-    Association, AssociationKey, Config, Contract, Definition, Metadata, Mode, Place, Reference, RuleSet, Subject,
-    Version, lenient,
+    Association, AssociationKey, Config, Contract, Definition, Metadata, Mode, Reference, RuleSet, Subject, Version,
+    VersionKey, lenient,
 };
 use crate::limits::JSON_VALUES_MAX;
 
@@ -25,9 +25,9 @@ const TENANT: &str = "default";
 #[derive(Clone)]
 pub(crate) enum Record {
     Version(Subject, Version),
-    HardDelete(Place),
+    HardDelete(VersionKey),
     /// Soft-deletes the versions up to this one.
-    DeleteSubject(Place),
+    DeleteSubject(VersionKey),
     /// Drops the soft-deleted versions of a subject or context. Only Confluent writes it.
     ClearSubject(Subject),
     Config(Subject, Option<Config>),

@@ -17,7 +17,7 @@ const LATER_CONTEXTS: &str = ":.__after_fork:";
 const ENTRY_BYTES: usize = 400;
 
 /// A subject and a version's number.
-pub(crate) type Place = (Subject, i32);
+pub(crate) type VersionKey = (Subject, i32);
 
 type RecordKey = Arc<[u8]>;
 
@@ -60,11 +60,11 @@ pub(crate) struct State {
     /// No list is empty, and each is in the order of its numbers.
     subjects: OrdMap<Subject, Arc<Vec<Version>>>,
     /// The context and id of each version.
-    uses: OrdSet<(Subject, i32, Place)>,
+    uses: OrdSet<(Subject, i32, VersionKey)>,
     /// The GUID of each context and id.
     guids: OrdSet<(Uuid, Subject, i32)>,
     /// Each referenced version, with a version that refers to it.
-    referrers: OrdSet<(Place, Place)>,
+    referrers: OrdSet<(VersionKey, VersionKey)>,
     /// By context. Hard deletes do not lower them.
     highest_ids: OrdMap<Subject, i32>,
     /// Without the default context.
@@ -131,14 +131,14 @@ impl State {
     pub(crate) fn apply(&mut self, record: Record) {
         match record {
             Record::Version(subject, version) => self.insert(subject, version),
-            Record::HardDelete(place) => self.remove(&place),
+            Record::HardDelete(version_key) => self.remove(&version_key),
             Record::DeleteSubject((subject, last)) => {
                 let versions = self.subjects.get_mut(&subject).into_iter().flat_map(Arc::make_mut);
                 versions.filter(|version| version.number <= last).for_each(|version| version.is_deleted = true);
             }
             Record::ClearSubject(scope) => {
-                let deleted: Vec<Place> = self.places_in(&scope, Deleted::Only).collect();
-                deleted.iter().for_each(|place| self.remove(place));
+                let deleted: Vec<VersionKey> = self.version_keys_in(&scope, Deleted::Only).collect();
+                deleted.iter().for_each(|version_key| self.remove(version_key));
             }
             Record::Config(subject, config) => {
                 let size = |subject: &Subject, config: &Arc<Config>| subject.as_str().len() + config.size_bytes();
@@ -168,8 +168,8 @@ impl State {
     fn insert(&mut self, subject: Subject, mut version: Version) {
         // The stored name is shared by all entries.
         let subject = self.subjects.get_key_value(&subject).map_or(subject, |(stored, _)| stored.clone());
-        let (context, place) = (self.stored_context(&subject), (subject.clone(), version.number));
-        self.remove(&place);
+        let (context, version_key) = (self.stored_context(&subject), (subject.clone(), version.number));
+        self.remove(&version_key);
         match self.owner_of_id(&subject, version.id) {
             Some((_, owner)) => version.definition = Arc::clone(&owner.definition),
             None => {
@@ -178,17 +178,17 @@ impl State {
             }
         }
         for reference in &version.definition.references {
-            self.referrers.insert(((subject.sibling(&reference.subject), reference.version), place.clone()));
+            self.referrers.insert(((subject.sibling(&reference.subject), reference.version), version_key.clone()));
         }
         self.size_bytes += entry_bytes(&subject, &version);
-        self.uses.insert((context.clone(), version.id, place));
+        self.uses.insert((context.clone(), version.id, version_key));
         self.raise_highest_id(context, version.id);
         let versions = Arc::make_mut(self.subjects.entry(subject).or_insert_with(|| Vec::with_capacity(1).into()));
         versions.insert(versions.partition_point(|other| other.number < version.number), version);
     }
 
-    fn remove(&mut self, place: &Place) {
-        let (subject, number) = place;
+    fn remove(&mut self, version_key: &VersionKey) {
+        let (subject, number) = version_key;
         let Ok(index) = self.versions(subject).binary_search_by_key(number, |version| version.number) else { return };
         let Some(versions) = self.subjects.get_mut(subject).map(Arc::make_mut) else { return };
         let version = versions.remove(index);
@@ -196,9 +196,9 @@ impl State {
             self.subjects.remove(subject);
         }
         self.size_bytes -= entry_bytes(subject, &version);
-        self.uses.remove(&(subject.context(), version.id, place.clone()));
+        self.uses.remove(&(subject.context(), version.id, version_key.clone()));
         for reference in &version.definition.references {
-            self.referrers.remove(&((subject.sibling(&reference.subject), reference.version), place.clone()));
+            self.referrers.remove(&((subject.sibling(&reference.subject), reference.version), version_key.clone()));
         }
         if self.owner_of_id(subject, version.id).is_none() {
             self.size_bytes -= version.definition.size_bytes();
@@ -257,7 +257,11 @@ impl State {
     }
 
     /// The versions of a subject, or of all subjects in a context.
-    pub(crate) fn places_in<'a>(&'a self, scope: &'a Subject, deleted: Deleted) -> impl Iterator<Item = Place> + 'a {
+    pub(crate) fn version_keys_in<'a>(
+        &'a self,
+        scope: &'a Subject,
+        deleted: Deleted,
+    ) -> impl Iterator<Item = VersionKey> + 'a {
         let prefix = if scope.is_global() { "" } else { scope.as_str() };
         self.subjects(prefix).filter(|(subject, _)| scope.covers(subject)).flat_map(move |(subject, versions)| {
             let admitted = versions.iter().filter(move |version| deleted.admits(version.is_deleted));
@@ -278,14 +282,15 @@ impl State {
 
     fn uses_from(&self, context: Subject, id: i32, first: Subject) -> impl Iterator<Item = (&Subject, &Version)> {
         let uses = self.uses.range((context.clone(), id, (first, 0))..);
-        uses.take_while(move |(of, used, _)| (of, *used) == (&context, id)).filter_map(|(_, _, place)| self.at(place))
+        uses.take_while(move |(of, used, _)| (of, *used) == (&context, id))
+            .filter_map(|(_, _, version_key)| self.at(version_key))
     }
 
     pub(crate) fn owner_of_id(&self, near: &Subject, id: i32) -> Option<(&Subject, &Version)> {
         self.uses_of_id(near, id).next()
     }
 
-    fn at<'a>(&'a self, (subject, number): &'a Place) -> Option<(&'a Subject, &'a Version)> {
+    fn at<'a>(&'a self, (subject, number): &'a VersionKey) -> Option<(&'a Subject, &'a Version)> {
         Some((subject, self.version(subject, Wanted::Number(*number), Deleted::Included)?))
     }
 
@@ -296,10 +301,12 @@ impl State {
     }
 
     /// The versions that refer to this one.
-    pub(crate) fn referrers(&self, place: &Place) -> impl Iterator<Item = (&Subject, &Version)> + use<'_> {
-        let place = place.clone();
-        let referrers = self.referrers.range((place.clone(), Place::default())..);
-        referrers.take_while(move |(referenced, _)| *referenced == place).filter_map(|(_, referrer)| self.at(referrer))
+    pub(crate) fn referrers(&self, version_key: &VersionKey) -> impl Iterator<Item = (&Subject, &Version)> + use<'_> {
+        let version_key = version_key.clone();
+        let referrers = self.referrers.range((version_key.clone(), VersionKey::default())..);
+        referrers
+            .take_while(move |(referenced, _)| *referenced == version_key)
+            .filter_map(|(_, referrer)| self.at(referrer))
     }
 
     pub(crate) fn highest_id(&self, near: &Subject) -> i32 {

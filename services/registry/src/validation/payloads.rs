@@ -18,12 +18,12 @@ pub(super) struct Payloads<'a> {
     bytes: Vec<u8>,
     schemas: Vec<Source>,
     schemas_bytes: usize,
-    places: Vec<Place>,
+    origins: Vec<PayloadOrigin>,
     has_acls: bool,
 }
 
 /// The origin of one payload.
-struct Place {
+struct PayloadOrigin {
     record: i32,
     side: Side,
     /// Set if the producer may have no right to the schema, which a reason would quote.
@@ -38,7 +38,7 @@ impl<'a> Payloads<'a> {
             bytes: Vec::new(),
             schemas: Vec::new(),
             schemas_bytes: 0,
-            places: Vec::new(),
+            origins: Vec::new(),
             has_acls,
         }
     }
@@ -52,7 +52,11 @@ impl<'a> Payloads<'a> {
         let start = self.bytes.len();
         framed.put_body(schema.format, &mut self.bytes);
         self.job.0.push(Payload { key: framed.key, schema: schema.serial, size_bytes: self.bytes.len() - start });
-        self.places.push(Place { record, side, hidden: (self.has_acls && !expected.is_own).then_some(framed.key) });
+        self.origins.push(PayloadOrigin {
+            record,
+            side,
+            hidden: (self.has_acls && !expected.is_own).then_some(framed.key),
+        });
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -63,15 +67,15 @@ impl<'a> Payloads<'a> {
 
     /// Blocks. Afterwards it has no payloads.
     pub(super) fn check(&mut self) -> Result<Vec<Fault>, Failure> {
-        let Self { decoders, job, bytes, schemas, places, .. } =
+        let Self { decoders, job, bytes, schemas, origins, .. } =
             std::mem::replace(self, Self::new(self.decoders, self.has_acls));
-        if places.is_empty() {
+        if origins.is_empty() {
             return Ok(Vec::new());
         }
 
         let fault = |Misfit { index, why, field }| {
-            let Place { record, side, hidden } =
-                places.get(index).ok_or_else(|| Failure::Crash(format!("it names payload {index}")))?;
+            let PayloadOrigin { record, side, hidden } =
+                origins.get(index).ok_or_else(|| Failure::Crash(format!("it names payload {index}")))?;
             let why = hidden.map_or(why, |key| format!("it does not fit schema {key}"));
             let schema = job.0.get(index).map(|payload| payload.key.to_string()).unwrap_or_default();
             let summary = match field.filter(|_| hidden.is_none()) {

@@ -24,7 +24,7 @@ use self::window::Window;
 use crate::settings::RemoteSettings;
 use crate::{Error, Parts, Result, Site, Store as _};
 
-/// A transfer up to this size needs no place in a window.
+/// A transfer up to this size needs no slot in a window.
 const SMALL_BYTES_MAX: usize = 256 << 10;
 /// Send buffers hide the progress of uploads, so they begin with care.
 const UPLOADS_AT_FIRST: usize = 2;
@@ -49,10 +49,10 @@ struct TransferQueue {
     has_left: Notify,
 }
 
-/// A transfer's place in its queue's window.
-struct Place<'a>(&'a TransferQueue);
+/// A transfer's slot in its queue's window.
+struct WindowSlot<'a>(&'a TransferQueue);
 
-impl Drop for Place<'_> {
+impl Drop for WindowSlot<'_> {
     fn drop(&mut self) {
         self.0.window.borrow_mut().leave();
         self.0.has_left.notify_one();
@@ -70,12 +70,12 @@ impl TransferQueue {
         }
     }
 
-    async fn enter(&self) -> Place<'_> {
+    async fn enter(&self) -> WindowSlot<'_> {
         let _first = self.queue.lock().await;
         while !self.window.borrow_mut().try_enter() {
             self.has_left.notified().await;
         }
-        Place(self)
+        WindowSlot(self)
     }
 }
 
@@ -100,10 +100,10 @@ impl<S: Site> Transfers<S> {
 
     pub(crate) async fn put(&self, path: &str, pieces: Vec<Bytes>) -> Result<()> {
         let size_bytes: usize = pieces.iter().map(Bytes::len).sum();
-        let place = if is_object(path) { self.await_turn(&self.uploads, size_bytes).await } else { None };
+        let slot = if is_object(path) { self.await_turn(&self.uploads, size_bytes).await } else { None };
 
         let progress = Progress::default();
-        self.watch(Operation::Put, place, &progress, self.site.store().put(path, pieces, &progress)).await?;
+        self.watch(Operation::Put, slot, &progress, self.site.store().put(path, pieces, &progress)).await?;
         self.count(Operation::Put, |counters| counters.bytes += size_bytes as u64);
         Ok(())
     }
@@ -117,11 +117,11 @@ impl<S: Site> Transfers<S> {
 
     pub(crate) async fn get_parts(&self, path: &str, parts: Parts) -> Result<Parts> {
         let size_bytes = parts.range().count();
-        let place = self.await_turn(&self.reads, size_bytes).await;
+        let slot = self.await_turn(&self.reads, size_bytes).await;
 
         let progress = Progress::default();
         let work = self.site.store().get_parts(path, parts, &progress);
-        let parts = self.watch(Operation::Get, place, &progress, work).await?;
+        let parts = self.watch(Operation::Get, slot, &progress, work).await?;
         self.count(Operation::Get, |counters| counters.bytes += size_bytes as u64);
         Ok(parts)
     }
@@ -136,14 +136,14 @@ impl<S: Site> Transfers<S> {
         self.watch(operation, None, progress, work).await
     }
 
-    async fn await_turn<'a>(&self, queue: &'a TransferQueue, size_bytes: usize) -> Option<Place<'a>> {
-        let place = if size_bytes > SMALL_BYTES_MAX { Some(queue.enter().await) } else { None };
+    async fn await_turn<'a>(&self, queue: &'a TransferQueue, size_bytes: usize) -> Option<WindowSlot<'a>> {
+        let slot = if size_bytes > SMALL_BYTES_MAX { Some(queue.enter().await) } else { None };
 
         let mut rate = queue.rate.lock().await;
         loop {
             let bytes_per_second = (queue.bytes_per_second)(self.site.settings().service());
             match rate.try_spend(size_bytes, bytes_per_second, self.site.now()) {
-                Ok(()) => return place,
+                Ok(()) => return slot,
                 Err(wait) => self.site.sleep(wait.min(RATE_CHECK_INTERVAL)).await,
             }
         }
@@ -152,7 +152,7 @@ impl<S: Site> Transfers<S> {
     async fn watch<T>(
         &self,
         operation: Operation,
-        place: Option<Place<'_>>,
+        slot: Option<WindowSlot<'_>>,
         progress: &Progress,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
@@ -169,7 +169,7 @@ impl<S: Site> Transfers<S> {
         };
 
         let has_failed = outcome.as_ref().is_err_and(Error::is_passing);
-        if let Some(Place(queue)) = &place {
+        if let Some(WindowSlot(queue)) = &slot {
             queue.window.borrow_mut().adapt(if has_failed { Flow::Congested } else { watch.flow() });
         }
         self.count(operation, |counters| {

@@ -25,13 +25,13 @@ const OVERWRITTEN: &str = "the link has overwritten a group that has moved";
 
 /// A group's position in one topic of one site.
 #[derive(Clone, Debug)]
-struct Place {
+struct GroupAtSite {
     site: usize,
     group: String,
     topic: &'static str,
 }
 
-impl Place {
+impl GroupAtSite {
     fn new(site: usize, group: &str, topic: &'static str) -> Self {
         Self { site, group: group.to_owned(), topic }
     }
@@ -53,15 +53,15 @@ impl Place {
 
     /// As a client without a leader epoch does.
     fn commit(&self, sites: &mut Sites, offset: i64) -> Verdict {
-        let place = self.clone();
+        let at_site = self.clone();
         sites.operate(self.site, move |site| {
-            let place = place.clone();
+            let at_site = at_site.clone();
             async move {
-                if place.is_share() {
-                    return shares::alter(&site, &place.group, place.topic, offset).await;
+                if at_site.is_share() {
+                    return shares::alter(&site, &at_site.group, at_site.topic, offset).await;
                 }
                 let position = GroupOffset { offset, metadata: String::new(), has_epoch: false };
-                site.store_offsets(&place.group, &[(place.topic.to_owned(), [(0, position)].into())].into()).await
+                site.store_offsets(&at_site.group, &[(at_site.topic.to_owned(), [(0, position)].into())].into()).await
             }
         })
     }
@@ -84,39 +84,39 @@ pub(super) fn move_to_standby(sites: &mut Sites) -> Verdict {
     write_records(sites)?;
     sites.create_link()?;
     let groups = [MOVER.to_owned(), sharer::group_of(EAST)];
-    let [east, west] = [EAST, WEST].map(|site| groups.each_ref().map(|group| Place::new(site, group, TOPIC)));
-    let commit = |sites: &mut Sites, places: &[Place; 2], offset| {
-        places.iter().try_for_each(|place| place.commit(sites, offset))
+    let [east, west] = [EAST, WEST].map(|site| groups.each_ref().map(|group| GroupAtSite::new(site, group, TOPIC)));
+    let commit = |sites: &mut Sites, at_sites: &[GroupAtSite; 2], offset| {
+        at_sites.iter().try_for_each(|at_site| at_site.commit(sites, offset))
     };
 
     commit(sites, &east, 2)?;
-    west.iter().try_for_each(|place| place.await_offset(sites, 2, "a position is not copied"))?;
+    west.iter().try_for_each(|at_site| at_site.await_offset(sites, 2, "a position is not copied"))?;
     commit(sites, &west, 20)?;
     sites.storm(STORM_STEPS_MAX)?;
 
     commit(sites, &east, 4)?;
     await_share_in_cut(sites, 4)?;
-    await_rounds(sites, &Place::new(EAST, WITNESS, TOPIC), &Place::new(WEST, WITNESS, TOPIC))?;
-    west.iter().try_for_each(|place| place.check_offset(sites, 20, OVERWRITTEN))?;
+    await_rounds(sites, &GroupAtSite::new(EAST, WITNESS, TOPIC), &GroupAtSite::new(WEST, WITNESS, TOPIC))?;
+    west.iter().try_for_each(|at_site| at_site.check_offset(sites, 20, OVERWRITTEN))?;
     groups.iter().try_for_each(|group| check_listed(sites, group))?;
 
     let hand_back = LinkRequest::HandBack { name: LINK.to_owned(), groups: groups.join(","), topics: ".*".to_owned() };
     sites.request(WEST, &hand_back, |_| false)?;
-    west.iter().try_for_each(|place| place.check_offset(sites, 4, "a group is not handed back"))?;
+    west.iter().try_for_each(|at_site| at_site.check_offset(sites, 4, "a group is not handed back"))?;
     sites.storm(STORM_STEPS_MAX)?;
     commit(sites, &east, 3)?;
-    west.iter().try_for_each(|place| place.await_offset(sites, 3, "a group is not handed back"))?;
+    west.iter().try_for_each(|at_site| at_site.await_offset(sites, 3, "a group is not handed back"))?;
 
     commit(sites, &west, 25)?;
     let rehearsal = switch(SwitchKind::Failover { max_age_ms: None, is_rehearsal: true });
     sites.request(WEST, &LinkRequest::Switch(rehearsal), |_| false)?;
     sites.storm(STORM_STEPS_MAX)?;
     sites.until("the mirrors are not promoted", |sites| sites.is_in(WEST, Stage::Promoted))?;
-    west.iter().try_for_each(|place| place.check_offset(sites, 25, "a failover has overwritten a moved group"))?;
+    west.iter().try_for_each(|at_site| at_site.check_offset(sites, 25, "a failover has overwritten a moved group"))?;
 
     sites.request(WEST, &LinkRequest::Follow(Follow { is_forced: true, ..following() }), |_| false)?;
     sites.storm(STORM_STEPS_MAX)?;
-    west.iter().try_for_each(|place| place.await_offset(sites, 3, "`link follow` does not hand a group back"))
+    west.iter().try_for_each(|at_site| at_site.await_offset(sites, 3, "`link follow` does not hand a group back"))
 }
 
 /// Both sites have a link with a prefix, and a group moves back and forth between the first site's topic and its mirror.
@@ -130,11 +130,11 @@ pub(super) fn active_active(sites: &mut Sites) -> Verdict {
         }
         sites.request(site, &request, |image| image.links.contains_key(LINK))?;
     }
-    let east = Place::new(EAST, MOVER, TOPIC);
-    let west = Place::new(WEST, MOVER, PREFIXED_MIRROR);
+    let east = GroupAtSite::new(EAST, MOVER, TOPIC);
+    let west = GroupAtSite::new(WEST, MOVER, PREFIXED_MIRROR);
     let await_both_links = |sites: &mut Sites| {
-        let at_east = Place::new(EAST, WITNESS, TOPIC);
-        let at_west = Place::new(WEST, WITNESS, PREFIXED_MIRROR);
+        let at_east = GroupAtSite::new(EAST, WITNESS, TOPIC);
+        let at_west = GroupAtSite::new(WEST, WITNESS, PREFIXED_MIRROR);
         await_rounds(sites, &at_east, &at_west)?;
         await_rounds(sites, &at_west, &at_east)
     };
@@ -176,7 +176,7 @@ pub(super) fn write_records(sites: &mut Sites) -> Verdict {
 }
 
 /// Waits until two further positions have been copied. The link has then had a whole round.
-fn await_rounds(sites: &mut Sites, from: &Place, to: &Place) -> Verdict {
+fn await_rounds(sites: &mut Sites, from: &GroupAtSite, to: &GroupAtSite) -> Verdict {
     sites.until("no coordinator serves", |sites| {
         leader_of(&sites.runs[from.site], OFFSETS_TOPIC).is_some_and(|core| offsets_on(&core, |_| false).is_some())
     })?;

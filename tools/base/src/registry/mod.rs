@@ -141,7 +141,7 @@ impl Registry {
     /// The schema with an id or GUID, and a subject in its context. Ids count within the context of `subject`.
     pub fn by_key(&self, key: SchemaKey, subject: &str) -> Result<Version, Error> {
         #[derive(Deserialize)]
-        struct Place {
+        struct SchemaContext {
             context: String,
         }
 
@@ -157,7 +157,7 @@ impl Registry {
         match key {
             SchemaKey::Id(id) => found.id = id,
             SchemaKey::Guid(guid) if found.subject.is_empty() && !found.definition.references.is_empty() => {
-                let places: Vec<Place> = self.0.get(&format!("/schemas/guids/{guid}/ids")).unwrap_or_default();
+                let places: Vec<SchemaContext> = self.0.get(&format!("/schemas/guids/{guid}/ids")).unwrap_or_default();
                 let place = places.first().filter(|_| places.iter().all(|place| place.context != "."));
                 found.subject = place.map(|place| format!(":{}:", place.context)).unwrap_or_default();
             }

@@ -35,11 +35,11 @@ struct Cluster {
     /// The drive of each core's write-ahead log.
     log_drives: Vec<usize>,
     /// In the order of the situation's partitions.
-    places: Vec<Vec<Place>>,
+    locations: Vec<Vec<ReplicaLocation>>,
 }
 
 #[derive(Clone, Copy)]
-struct Place {
+struct ReplicaLocation {
     node: i32,
     core: usize,
     drive: usize,
@@ -73,7 +73,7 @@ impl Cluster {
         let moves_max = partitions / nodes;
         let spread = f64::from(config.balance.spread_percent) / 100.0;
         Self {
-            places: vec![Vec::new(); situation.partitions.len()],
+            locations: vec![Vec::new(); situation.partitions.len()],
             log_drives: (0..cores).map(log_drive).collect(),
             aims: Aims {
                 replicas: true,
@@ -103,22 +103,22 @@ impl Cluster {
         self.create_replicas();
         self.assert_even_replicas();
         self.assert_even_leaders(|placed| placed.replicas[0]);
-        (100 * moved * self.image.brokers.len()).div_ceil(FACTOR * self.places.len())
+        (100 * moved * self.image.brokers.len()).div_ceil(FACTOR * self.locations.len())
     }
 
     fn create_replicas(&mut self) {
         let empty: Vec<_> = (0..self.cores).map(|core| DriveShares::new(core, self.cores, DRIVES)).collect();
         let mut shares = vec![empty; self.situation.nodes.len() + 1];
-        for (placed, places) in self.situation.partitions.iter().zip(&mut self.places) {
-            places.retain(|place| placed.replicas.contains(&place.node));
-            places.iter().for_each(|place| shares[place.node as usize][place.core].count(place.drive));
+        for (placed, locations) in self.situation.partitions.iter().zip(&mut self.locations) {
+            locations.retain(|location| placed.replicas.contains(&location.node));
+            locations.iter().for_each(|location| shares[location.node as usize][location.core].count(location.drive));
         }
 
-        for (placed, places) in self.situation.partitions.iter().zip(&mut self.places) {
+        for (placed, locations) in self.situation.partitions.iter().zip(&mut self.locations) {
             let CoreId(core) = CoreId::of(placed.group, self.cores);
             for node in placed.replicas.iter().copied() {
-                if places.iter().all(|place| place.node != node) {
-                    places.push(Place { node, core, drive: shares[node as usize][core].place() });
+                if locations.iter().all(|location| location.node != node) {
+                    locations.push(ReplicaLocation { node, core, drive: shares[node as usize][core].place() });
                 }
             }
         }
@@ -128,8 +128,8 @@ impl Cluster {
         let mut cores = self.tally(self.cores);
         let mut drives = self.tally(DRIVES);
         let mut losses = self.tally(DRIVES);
-        for (placed, places) in self.situation.partitions.iter().zip(&self.places) {
-            for Place { node, core, drive } in places.iter().copied() {
+        for (placed, locations) in self.situation.partitions.iter().zip(&self.locations) {
+            for ReplicaLocation { node, core, drive } in locations.iter().copied() {
                 cores.add(node, core, placed.size_bytes);
                 drives.add(node, drive, placed.size_bytes);
                 losses.add(node, drive, placed.size_bytes);

@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::k00_produce::{Items, items_of};
 use super::recompress::Recompression;
-use super::schemas::{Place, Validation};
+use super::schemas::{BatchSlot, Validation};
 use super::transactional;
 use crate::append::Item;
 use crate::handlers::topics;
@@ -101,7 +101,7 @@ impl Plan {
                             &context.core,
                             topic,
                             rules,
-                            Place { slot, group: info.group },
+                            BatchSlot { slot, group: info.group },
                             &records,
                         );
                     }

@@ -32,7 +32,7 @@ pub(super) type Explained = BTreeSet<(usize, usize)>;
 
 /// A batch's slot in the response, and its partition.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct BatchSlot {
     pub(super) slot: (usize, usize),
     pub(super) group: GroupId,
 }
@@ -41,19 +41,26 @@ pub(super) struct Place {
 #[derive(Default)]
 pub(super) struct Validation {
     /// Each with the limit on its decompressed size.
-    batches: Vec<(Place, Batch, usize)>,
+    batches: Vec<(BatchSlot, Batch, usize)>,
     /// It begins with the first batch that needs validation.
     glance: Option<GlanceTime>,
 }
 
 impl Validation {
-    pub(super) fn consider(&mut self, core: &Core, topic: &Topic, rules: SchemaRules, place: Place, records: &Bytes) {
+    pub(super) fn consider(
+        &mut self,
+        core: &Core,
+        topic: &Topic,
+        rules: SchemaRules,
+        batch_slot: BatchSlot,
+        records: &Bytes,
+    ) {
         let registry = core.shared.services.hooks.registry.get();
         let glance = *self.glance.get_or_insert_with(GlanceTime::begin);
         if registry.is_some_and(|registry| glance.is_over() || !registry.accepts(&topic.name, rules, records)) {
             let bytes_max = core.config().topic_config(&topic.configs).batch_rules().decompressed_size_max_bytes();
             let batch = Batch { topic: Arc::clone(&topic.name), rules, records: records.clone() };
-            self.batches.push((place, batch, bytes_max));
+            self.batches.push((batch_slot, batch, bytes_max));
         }
     }
 
@@ -66,12 +73,13 @@ impl Validation {
         let Some(registry) = context.core.shared.services.hooks.registry.get() else { return Explained::new() };
         let errors = &RefCell::new(errors);
         let has_timed_out = &Cell::new(false);
-        let validate = |(place, batch, bytes_max): (Place, Batch, usize)| async move {
+        let validate = |(batch_slot, batch, bytes_max): (BatchSlot, Batch, usize)| async move {
             let is_enforced = batch.rules.is_enforced;
             // The waits of further batches would add up.
             if has_timed_out.get() {
                 let message = "the validation of an earlier batch has timed out";
-                return is_enforced.then(|| (place.slot, ProduceRejection::new(ErrorCode::RequestTimedOut, message)));
+                return is_enforced
+                    .then(|| (batch_slot.slot, ProduceRejection::new(ErrorCode::RequestTimedOut, message)));
             }
 
             let topic = Arc::clone(&batch.topic);
@@ -80,13 +88,13 @@ impl Validation {
             if code == ErrorCode::RequestTimedOut {
                 has_timed_out.set(true);
             } else {
-                report(context, &topic, place.group, code, &invalid.reason, is_enforced);
+                report(context, &topic, batch_slot.group, code, &invalid.reason, is_enforced);
             }
             if !is_enforced {
                 return None;
             }
             errors.borrow_mut().limit(&mut invalid.rejection);
-            Some((place.slot, invalid.rejection))
+            Some((batch_slot.slot, invalid.rejection))
         };
         let mut refusals: BTreeMap<_, _> = join_at_most(BATCHES_AT_ONCE_MAX, self.batches.into_iter().map(validate))
             .await

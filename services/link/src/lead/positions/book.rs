@@ -39,13 +39,13 @@ pub(super) struct Overrun {
 
 /// A group in one partition.
 #[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct GroupPartition<'a> {
     pub(super) group: &'a str,
     pub(super) topic: &'a str,
     pub(super) partition: i32,
 }
 
-impl Place<'_> {
+impl GroupPartition<'_> {
     pub(super) fn among(self, groups: &GroupOffsets) -> Option<&GroupOffset> {
         groups.get(self.group)?.get(self.topic)?.get(&self.partition)
     }
@@ -62,27 +62,27 @@ impl Book {
     }
 
     /// The rule for a position that differs from the carried one.
-    pub(super) fn rule(&self, targets: &Targets, place: Place<'_>, wanted: &GroupOffset) -> ResetRule {
-        let Some(target) = targets.topics.get(place.topic) else { return ResetRule::Raising };
+    pub(super) fn rule(&self, targets: &Targets, key: GroupPartition<'_>, wanted: &GroupOffset) -> ResetRule {
+        let Some(target) = targets.topics.get(key.topic) else { return ResetRule::Raising };
 
         // The group has reached the same offset again, or its coordinator was away.
-        let is_back = place.among(&self.carried).is_none() && place.among(&self.lapsed) == Some(wanted);
+        let is_back = key.among(&self.carried).is_none() && key.among(&self.lapsed) == Some(wanted);
         if target.pairing.is_some() && is_back { ResetRule::Filling } else { target.rule }
     }
 
     /// Notes the positions that have left the source. `source` has all its groups.
     pub(super) fn note_lapses(&mut self, source: &GroupOffsets, targets: &Targets) {
         let wanted = targets.wanted_by_all(source);
-        let has_lapsed = |place: Place<'_>| targets.is_paired(place.topic) && place.among(&wanted).is_none();
+        let has_lapsed = |key: GroupPartition<'_>| targets.is_paired(key.topic) && key.among(&wanted).is_none();
 
         let lapsed = take(&mut self.carried, &has_lapsed);
-        take(&mut self.lapsed, &|place| place.among(&self.carried).is_some());
+        take(&mut self.lapsed, &|key| key.among(&self.carried).is_some());
         remember_all(&mut self.lapsed, lapsed);
     }
 
     /// Forgets those of the `known` lapsed positions that are not among this cluster's `own` either.
     pub(super) fn prune_lapsed(&mut self, known: &GroupOffsets, own: &GroupOffsets) {
-        take(&mut self.lapsed, &|place| place.among(known).is_some() && place.among(own).is_none());
+        take(&mut self.lapsed, &|key| key.among(known).is_some() && key.among(own).is_none());
     }
 
     pub(super) fn forget(&mut self, topic: &str) {
@@ -127,13 +127,13 @@ pub(super) fn remember(memory: &mut GroupOffsets, group: &str, topics: TopicOffs
     }
 }
 
-/// Removes the positions in these places, and returns them.
-pub(super) fn take(groups: &mut GroupOffsets, is_taken: &dyn Fn(Place<'_>) -> bool) -> GroupOffsets {
+/// Removes the positions with these keys, and returns them.
+pub(super) fn take(groups: &mut GroupOffsets, is_taken: &dyn Fn(GroupPartition<'_>) -> bool) -> GroupOffsets {
     let mut taken = GroupOffsets::new();
     for (group, topics) in groups.iter_mut() {
         for (topic, offsets) in topics.iter_mut() {
             offsets.retain(|partition, at| {
-                if !is_taken(Place { group, topic, partition: *partition }) {
+                if !is_taken(GroupPartition { group, topic, partition: *partition }) {
                     return true;
                 }
                 taken
@@ -167,7 +167,7 @@ pub(super) fn take_topics(groups: &mut GroupOffsets, is_taken: &dyn Fn(&str) -> 
 mod tests {
     use super::*;
 
-    const PLACE: Place<'_> = Place { group: "group", topic: "east.orders", partition: 0 };
+    const KEY: GroupPartition<'_> = GroupPartition { group: "group", topic: "east.orders", partition: 0 };
 
     fn at(offset: i64) -> GroupOffset {
         GroupOffset { offset, metadata: String::new(), has_epoch: false }
@@ -189,7 +189,7 @@ mod tests {
         assert!(book == carried(5));
 
         book.note_lapses(&GroupOffsets::new(), &targets);
-        let rules = [3, 5, 7].map(|offset| book.rule(&targets, PLACE, &at(offset)));
+        let rules = [3, 5, 7].map(|offset| book.rule(&targets, KEY, &at(offset)));
         assert_eq!(rules, [ResetRule::Yielding, ResetRule::Filling, ResetRule::Yielding]);
 
         let known = book.lapsed.clone();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{GroupOffset, GroupOffsets, GroupPosition};
 use thalweg_service::cluster::TopicOffsets;
 
-use super::book::Place;
+use super::book::GroupPartition;
 use super::{Books, Read};
 use crate::{GroupKind, Record, Result, Site};
 
@@ -80,8 +80,8 @@ impl Brought {
 }
 
 fn find<'a>(groups: &'a GroupOffsets, position: &GroupPosition) -> Option<&'a GroupOffset> {
-    let place = Place { group: &position.group, topic: &position.topic, partition: position.partition };
-    place.among(groups).filter(|at| at.offset == position.offset)
+    let key = GroupPartition { group: &position.group, topic: &position.topic, partition: position.partition };
+    key.among(groups).filter(|at| at.offset == position.offset)
 }
 
 /// Removes the positions that are still as a link has brought them.

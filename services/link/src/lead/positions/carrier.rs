@@ -10,7 +10,7 @@ use thalweg_raft_types::Limit;
 use thalweg_replica::replication::cut::coordinator_of;
 use thalweg_service::cluster::{GroupReset, ResetRule, TopicOffsets};
 
-use super::book::{Book, Overrun, Place, remember, remember_all, take, take_topics};
+use super::book::{Book, GroupPartition, Overrun, remember, remember_all, take, take_topics};
 use super::decide::{Targets, lower_to_forks, rule_in_mirrors};
 use super::{Brought, level_6};
 use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL};
@@ -65,7 +65,7 @@ impl Carrier {
 
     /// Writes the positions that are [`Self::due`].
     pub(super) async fn carry(&mut self, site: &impl Site, due: GroupOffsets, targets: &Targets) -> Outcome {
-        let rule_of = |place: Place<'_>, wanted: &GroupOffset| self.book.rule(targets, place, wanted);
+        let rule_of = |key: GroupPartition<'_>, wanted: &GroupOffset| self.book.rule(targets, key, wanted);
         let results = write_all(site, self.kind, due, &rule_of).await;
 
         let mut outcome = Outcome::default();
@@ -173,9 +173,7 @@ impl Carrier {
         source: &GroupOffsets,
         targets: &Targets,
     ) -> Option<String> {
-        take(&mut self.book.owed, &|place| {
-            source.contains_key(place.group) && targets.topics.contains_key(place.topic)
-        });
+        take(&mut self.book.owed, &|key| source.contains_key(key.group) && targets.topics.contains_key(key.topic));
         let due = self.due(source, targets, site.now());
         let outcome = self.carry(site, due, targets).await;
 
@@ -188,9 +186,9 @@ impl Carrier {
 
     pub(super) async fn pay_debts(&mut self, site: &impl Site) -> Outcome {
         let image = site.image();
-        let rule_of = |place: Place<'_>, _: &GroupOffset| {
+        let rule_of = |key: GroupPartition<'_>, _: &GroupOffset| {
             // A group may have continued since the failover. Only a mirror's positions tell their writers.
-            let link = image.topic(place.topic).and_then(|topic| image.links.get(&*topic.mirror.as_ref()?.link));
+            let link = image.topic(key.topic).and_then(|topic| image.links.get(&*topic.mirror.as_ref()?.link));
             match link {
                 Some(link) if image.level >= ClusterLevel::SAFEGUARDS => rule_in_mirrors(link),
                 _ => ResetRule::Raising,
@@ -228,7 +226,7 @@ impl Carrier {
     }
 }
 
-type RuleOf<'a> = &'a dyn Fn(Place<'_>, &GroupOffset) -> ResetRule;
+type RuleOf<'a> = &'a dyn Fn(GroupPartition<'_>, &GroupOffset) -> ResetRule;
 
 /// Those of the wanted positions that are missing, or higher than the present ones.
 fn higher(wanted: &TopicOffsets, present: &TopicOffsets) -> TopicOffsets {
@@ -272,7 +270,7 @@ fn by_rule(group: &str, wanted: &TopicOffsets, rule_of: RuleOf<'_>) -> BTreeMap<
     let mut parts = BTreeMap::<ResetRule, TopicOffsets>::new();
     for (topic, offsets) in wanted {
         for (partition, at) in offsets {
-            let rule = rule_of(Place { group, topic, partition: *partition }, at);
+            let rule = rule_of(GroupPartition { group, topic, partition: *partition }, at);
             parts.entry(rule).or_default().entry(topic.clone()).or_default().insert(*partition, at.clone());
         }
     }

@@ -10,7 +10,7 @@ use thalweg_model::selection::Selection;
 use thalweg_service::cluster::{GroupReset, NO_OFFSET, TopicOffsets};
 use thalweg_service::cut::{Covers, ask, partitions};
 
-use super::book::Place;
+use super::book::GroupPartition;
 use super::decide::Targets;
 use super::{KINDS, Read, read};
 use crate::status::View;
@@ -124,8 +124,8 @@ impl Read {
 /// A link without a prefix keeps the topics' names.
 fn position_at_source(source: &Read, position: &MovedPosition) -> Option<i64> {
     let groups = if position.is_share { &source.shares } else { &source.consumers };
-    let place = Place { group: &position.group, topic: &position.topic, partition: position.partition };
-    place.among(groups).map(|at| at.offset)
+    let key = GroupPartition { group: &position.group, topic: &position.topic, partition: position.partition };
+    key.among(groups).map(|at| at.offset)
 }
 
 fn has_committed_at_source(position: &MovedPosition, at_source: i64) -> bool {
@@ -155,11 +155,11 @@ pub(crate) async fn hand_back(
     let mut resets = BTreeMap::<(&str, bool), TopicOffsets>::new();
     for position in &positions {
         let groups = if position.is_share { &wanted.shares } else { &wanted.consumers };
-        let place = Place { group: &position.group, topic: &position.topic, partition: position.partition };
+        let key = GroupPartition { group: &position.group, topic: &position.topic, partition: position.partition };
         let is_copied = copied_groups.has(&position.group);
         let offset = if is_copied { position.moved_at.unwrap_or(NO_OFFSET) } else { position.offset };
         let earlier = GroupOffset { offset, metadata: String::new(), has_epoch: false };
-        let at = place.among(groups).cloned().unwrap_or(earlier);
+        let at = key.among(groups).cloned().unwrap_or(earlier);
 
         let topics = resets.entry((&position.group, position.is_share)).or_default();
         topics.entry(position.topic.clone()).or_default().insert(position.partition, at);

@@ -106,14 +106,15 @@ fn describe(record: &WalRecord) -> String {
     }
 }
 
-type Place = (PathBuf, u64, String);
+/// A file, a position in it, and what was found there.
+type WalRemark = (PathBuf, u64, String);
 
 /// The result of verifying a write-ahead log.
 #[derive(Default)]
 pub(super) struct Verified {
     pub(super) records: u64,
-    pub(super) problems: Vec<Place>,
-    pub(super) notes: Vec<Place>,
+    pub(super) problems: Vec<WalRemark>,
+    pub(super) notes: Vec<WalRemark>,
     /// Each block's number, the highest durable block when it was written, its file and its position.
     blocks: Vec<(u64, u64, PathBuf, u64)>,
 }

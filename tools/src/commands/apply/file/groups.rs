@@ -4,21 +4,21 @@ use thalweg_messages::pattern::check_name;
 
 use super::node::Member;
 use super::settings::{self, Settings};
-use super::{Map, Place, Result, Tree};
+use super::{FileLine, Map, Result, Tree};
 use crate::commands::config::Entry;
 
 pub(crate) struct Group {
-    pub(crate) place: Place,
+    pub(crate) location: FileLine,
     /// With `None`, the group's settings are left alone.
     pub(crate) config: Option<Settings>,
 }
 
-pub(super) fn read(Member { key: name, place, node }: &Member) -> Result<Group> {
+pub(super) fn read(Member { key: name, location, node }: &Member) -> Result<Group> {
     let fields = node.fields(&["config", "pattern"])?;
     if !fields.is_literal()? {
-        check_name(name).map_err(|why| place.fail(why))?;
+        check_name(name).map_err(|why| location.fail(why))?;
     }
-    Ok(Group { place: place.clone(), config: fields.optional("config", settings::read)? })
+    Ok(Group { location: location.clone(), config: fields.optional("config", settings::read)? })
 }
 
 pub(crate) fn write(name: &str, own: &[Entry]) -> Tree {

@@ -10,22 +10,22 @@ use serde_json::value::RawValue;
 
 use super::Result;
 use super::document::{DEPTH_MAX, NODES_MAX};
-use super::node::{Member, Node, Place, Value};
+use super::node::{FileLine, Member, Node, Value};
 
 struct Builder<'a> {
     /// The text from the latest node on.
     rest: &'a str,
     /// Of the latest node.
-    place: Place,
+    location: FileLine,
     nodes: usize,
 }
 
 pub(super) fn parse(file: &str, text: &str) -> Result<Node> {
-    let place = Place { file: file.into(), line: 1 };
+    let location = FileLine { file: file.into(), line: 1 };
     let document = serde_json::from_str(text).map_err(|error| {
-        Place { line: error.line(), ..place.clone() }.fail(format_args!("the file is not JSON: {error}"))
+        FileLine { line: error.line(), ..location.clone() }.fail(format_args!("the file is not JSON: {error}"))
     })?;
-    Builder { rest: text, place, nodes: 0 }.node(document, 0)
+    Builder { rest: text, location, nodes: 0 }.node(document, 0)
 }
 
 impl Builder<'_> {
@@ -34,15 +34,15 @@ impl Builder<'_> {
         let text = raw.get();
         let (passed, rest) = self.rest.split_at(text.as_ptr().addr() - self.rest.as_ptr().addr());
         self.rest = rest;
-        self.place.line += passed.matches('\n').count();
-        let place = self.place.clone();
+        self.location.line += passed.matches('\n').count();
+        let location = self.location.clone();
 
         self.nodes += 1;
         if depth > DEPTH_MAX || self.nodes > NODES_MAX {
-            return Err(place.fail(format_args!("the file has more than {DEPTH_MAX} levels or {NODES_MAX} values")));
+            return Err(location.fail(format_args!("the file has more than {DEPTH_MAX} levels or {NODES_MAX} values")));
         }
 
-        let invalid = |_| place.fail("the JSON has half of a character: write both of its `\\u` escapes");
+        let invalid = |_| location.fail("the JSON has half of a character: write both of its `\\u` escapes");
         let value = match text.as_bytes() {
             b"null" => Value::Null,
             [b'"', ..] => Value::Text(serde_json::from_str(text).map_err(invalid)?),
@@ -53,7 +53,7 @@ impl Builder<'_> {
             }
             _ => Value::Text(text.to_owned()),
         };
-        Ok(Node { place, value: Rc::new(value) })
+        Ok(Node { location, value: Rc::new(value) })
     }
 
     fn list(&mut self, elements: Vec<&RawValue>, depth: usize) -> Result<Value> {
@@ -67,9 +67,9 @@ impl Builder<'_> {
             let key_node = self.node(key, depth)?;
             let key = key_node.name()?;
             if !keys.insert(key.clone()) {
-                return Err(key_node.place.fail(format_args!("`{key:.200}` stands twice")));
+                return Err(key_node.location.fail(format_args!("`{key:.200}` stands twice")));
             }
-            members.push(Member { key, place: key_node.place, node: self.node(value, depth)? });
+            members.push(Member { key, location: key_node.location, node: self.node(value, depth)? });
         }
         Ok(Value::Map(members))
     }

@@ -41,7 +41,7 @@ impl Patterns {
     ///
     /// The text alone cannot tell: `connect.*` is a proper pattern for `connect.offsets`, but not for `connect-offsets`.
     pub(crate) fn check_meaning(&self, existing: &[&str], pruned: &[&str]) -> Result<()> {
-        for Placed { value: pattern, place } in &self.0 {
+        for Placed { value: pattern, location } in &self.0 {
             let is_name =
                 pattern.as_str().chars().all(|character| character.is_alphanumeric() || "._-".contains(character));
             if is_name || existing.iter().any(|name| pattern.matches(name)) {
@@ -51,7 +51,7 @@ impl Patterns {
             if let Some(name) = pruned.iter().find(|name| expression.is_match(name)) {
                 let problem =
                     format!("`{pattern}` is no regular expression, so it keeps nothing, and `{name}` would go");
-                return Err(place
+                return Err(location
                     .fail(problem)
                     .hint("only `*` is special, and stands for any text: correct or remove the entry"));
             }

@@ -24,7 +24,7 @@ use thalweg_admin::access::roles::Roles;
 use thalweg_admin::access::rules::Rules;
 use thalweg_messages::space::Space;
 
-pub(super) use self::node::Place;
+pub(super) use self::node::FileLine;
 use self::node::{Member, Node};
 pub(super) use self::tree::{Map, Tree};
 use super::Result;
@@ -48,7 +48,7 @@ pub(super) struct File {
 
 pub(crate) struct Placed<T> {
     pub(super) value: T,
-    pub(super) place: Place,
+    pub(super) location: FileLine,
 }
 
 impl File {
@@ -80,7 +80,7 @@ impl File {
 }
 
 fn placed<T>(node: &Node, read: impl Fn(&Node) -> Result<T>) -> Result<Placed<T>> {
-    Ok(Placed { value: read(node)?, place: node.place.clone() })
+    Ok(Placed { value: read(node)?, location: node.location.clone() })
 }
 
 fn by_name<T>(node: &Node, read: impl Fn(&Member) -> Result<T>) -> Result<BTreeMap<String, T>> {

@@ -8,18 +8,18 @@ use crate::failure::Failure;
 use crate::near::suggestion;
 
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct FileLine {
     pub(super) file: Rc<str>,
     pub(super) line: usize,
 }
 
-impl Display for Place {
+impl Display for FileLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.file, self.line)
     }
 }
 
-impl Place {
+impl FileLine {
     pub(crate) fn fail(&self, problem: impl Display) -> Failure {
         Failure::new(format!("{self}: {problem}")).hint("docs/cli/apply.md describes the file")
     }
@@ -32,7 +32,7 @@ impl Place {
 
 #[derive(Clone)]
 pub(super) struct Node {
-    pub(super) place: Place,
+    pub(super) location: FileLine,
     pub(super) value: Rc<Value>,
 }
 
@@ -48,7 +48,7 @@ pub(super) enum Value {
 pub(super) struct Member {
     pub(super) key: String,
     /// The key's.
-    pub(super) place: Place,
+    pub(super) location: FileLine,
     pub(super) node: Node,
 }
 
@@ -62,8 +62,8 @@ impl Node {
 
     pub(super) fn parse<T, E: Display>(&self, parse: impl Fn(&str) -> Result<T, E>) -> Result<T> {
         match self.text()? {
-            "" => Err(self.place.fail("the value is empty")),
-            text => parse(text).map_err(|why| self.place.fail(format_args!("`{text:.200}`: {why}"))),
+            "" => Err(self.location.fail("the value is empty")),
+            text => parse(text).map_err(|why| self.location.fail(format_args!("`{text:.200}`: {why}"))),
         }
     }
 
@@ -107,11 +107,11 @@ impl Node {
         let members = if matches!(*self.value, Value::Null) { &[] } else { self.members()? };
         let is_known = |key: &str| known.contains(&key) || key.starts_with("x-");
         match members.iter().find(|member| !is_known(&member.key)) {
-            None => Ok(Fields { place: &self.place, members }),
-            Some(Member { key, place, .. }) => {
+            None => Ok(Fields { location: &self.location, members }),
+            Some(Member { key, location, .. }) => {
                 let hint = suggestion(key, known.iter().copied())
                     .unwrap_or_else(|| format!("the keys here are {}", known.join(", ")));
-                Err(place.fail(format_args!("unknown key `{key:.200}`")).hint(hint))
+                Err(location.fail(format_args!("unknown key `{key:.200}`")).hint(hint))
             }
         }
     }
@@ -123,12 +123,12 @@ impl Node {
             Value::List(_) => "a list",
             Value::Map(_) => "names with values",
         };
-        self.place.fail(format_args!("expected {expected}; found {found}"))
+        self.location.fail(format_args!("expected {expected}; found {found}"))
     }
 }
 
 pub(super) struct Fields<'a> {
-    pub(super) place: &'a Place,
+    pub(super) location: &'a FileLine,
     members: &'a [Member],
 }
 
@@ -138,7 +138,7 @@ impl<'a> Fields<'a> {
     }
 
     pub(super) fn required(&self, key: &str) -> Result<&'a Node> {
-        self.get(key).ok_or_else(|| self.place.fail(format_args!("`{key}` is missing")))
+        self.get(key).ok_or_else(|| self.location.fail(format_args!("`{key}` is missing")))
     }
 
     pub(super) fn optional<T>(&self, key: &str, read: impl FnOnce(&'a Node) -> Result<T>) -> Result<Option<T>> {

@@ -30,20 +30,20 @@ pub(super) fn read(node: &Node) -> Result<Quotas> {
         let entity = if fields.is_literal()? { read_literal_entity(&fields)? } else { read_entity(&fields)? };
         let has_ip = entity.contains_key("ip");
         if entity.is_empty() || has_ip && entity.len() > 1 {
-            return Err(entry.place.fail("a quota has `user`, `client_id`, both of them, or `ip` alone"));
+            return Err(entry.location.fail("a quota has `user`, `client_id`, both of them, or `ip` alone"));
         }
 
         let mut limits = BTreeMap::new();
         for (key, kind) in LIMIT_KEYS {
             let Some(node) = fields.get(key) else { continue };
             if matches!(kind, Kind::Connections) != has_ip {
-                return Err(node.place.fail("`connections` needs `ip`, and is its only limit"));
+                return Err(node.location.fail("`connections` needs `ip`, and is its only limit"));
             }
             limits.insert(kind.key(), node.parse(|text| limit(kind, text))?);
         }
 
-        if let Some(earlier) = all.insert(entity, Placed { value: limits, place: entry.place.clone() }) {
-            return Err(entry.place.fail(format_args!("the same clients have a quota at {}", earlier.place)));
+        if let Some(earlier) = all.insert(entity, Placed { value: limits, location: entry.location.clone() }) {
+            return Err(entry.location.fail(format_args!("the same clients have a quota at {}", earlier.location)));
         }
     }
     Ok(all)
@@ -55,7 +55,7 @@ fn read_entity(fields: &Fields<'_>) -> Result<Entity> {
     let ip = fields.optional("ip", |node| node.parse(|text| host(text).map(|_| text.to_owned())))?;
 
     let entity = quotas::entity([&user, &client_id, &ip].map(Option::as_deref));
-    quotas::check_names(&entity).map_err(|why| fields.place.fail(why))?;
+    quotas::check_names(&entity).map_err(|why| fields.location.fail(why))?;
     Ok(entity)
 }
 

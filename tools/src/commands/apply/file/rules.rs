@@ -77,14 +77,14 @@ fn read_entry(fields: &Fields<'_>, principal: &str) -> Result<Rules> {
     let permission = match (fields.get("allow"), fields.get("deny")) {
         (Some(_), None) => Permission::Allow,
         (None, Some(_)) => Permission::Deny,
-        _ => return Err(fields.place.fail("a rule has either `allow` or `deny`")),
+        _ => return Err(fields.location.fail("a rule has either `allow` or `deny`")),
     };
     let operations = fields.each(permission.name(), |node| node.one_of(Operation::VARIANTS, Operation::name))?;
     let pattern = fields.optional("pattern", |node| node.one_of(Pattern::VARIANTS, Pattern::name))?;
     let resources = read_resources(fields, pattern)?;
     if resources.is_empty() || operations.is_empty() {
         return Err(fields
-            .place
+            .location
             .fail("a rule needs an operation and a resource, such as allow: [read] and topics: [orders]"));
     }
 
@@ -92,11 +92,11 @@ fn read_entry(fields: &Fields<'_>, principal: &str) -> Result<Rules> {
     if let Some(list) = fields.get("hosts")
         && hosts.is_empty()
     {
-        return Err(list.place.fail("the list of hosts is empty: leave it out for any host"));
+        return Err(list.location.fail("the list of hosts is empty: leave it out for any host"));
     }
 
     let grant = Grant { principal, permission, operations: &operations, resources: &resources, hosts: &hosts };
-    if pattern.is_some() { Ok(grant.all_rules()) } else { grant.checked_rules().map_err(fields.place.blame()) }
+    if pattern.is_some() { Ok(grant.all_rules()) } else { grant.checked_rules().map_err(fields.location.blame()) }
 }
 
 fn read_resources(fields: &Fields<'_>, pattern: Option<Pattern>) -> Result<Vec<Resource>> {

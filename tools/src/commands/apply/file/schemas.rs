@@ -9,7 +9,7 @@ use thalweg_messages::pattern::check_name;
 use thalweg_schema::Format;
 
 use super::node::{Member, Node};
-use super::{Map, Place, Result, Tree, by_name};
+use super::{FileLine, Map, Result, Tree, by_name};
 use crate::commands::schema::LEVELS;
 use crate::commands::schema::file::{self, Kind};
 use crate::registry::{self, Definition, context_of, qualified};
@@ -21,14 +21,14 @@ pub(crate) const REGISTRY: &str = "*";
 pub(crate) type Numbers = BTreeMap<(String, String), i32>;
 
 pub(crate) struct Subject {
-    pub(crate) place: Place,
+    pub(crate) location: FileLine,
     pub(crate) compatibility: Option<&'static str>,
     /// The oldest first.
     pub(crate) versions: Vec<Version>,
 }
 
 pub(crate) struct Version {
-    pub(crate) place: Place,
+    pub(crate) location: FileLine,
     /// The name by which the file's other versions refer to this one.
     pub(crate) label: Option<String>,
     /// False for a version that is registered although the subject's checks refuse it.
@@ -79,7 +79,7 @@ pub(super) fn read(node: &Node, folder: &Path) -> Result<BTreeMap<String, Subjec
                 {
                     let problem =
                         format!("exactly one version of `{subject}` in this file must have the label `{label}`");
-                    return Err(version.place.fail(problem));
+                    return Err(version.location.fail(problem));
                 }
             }
         }
@@ -87,19 +87,19 @@ pub(super) fn read(node: &Node, folder: &Path) -> Result<BTreeMap<String, Subjec
     Ok(subjects)
 }
 
-fn read_subject(Member { key: name, place, node }: &Member, folder: &Path) -> Result<Subject> {
+fn read_subject(Member { key: name, location, node }: &Member, folder: &Path) -> Result<Subject> {
     if context_of(name) == ":.:" {
-        return Err(place.fail("write a subject of the default context without `:.:`"));
+        return Err(location.fail("write a subject of the default context without `:.:`"));
     }
     let is_subject = name != REGISTRY && name != context_of(name);
     let known: &[&str] =
         if is_subject { &["compatibility", "versions", "pattern"] } else { &["compatibility", "pattern"] };
     let fields = node.fields(known)?;
     if !fields.is_literal()? && name != REGISTRY {
-        check_name(name).map_err(|why| place.fail(why))?;
+        check_name(name).map_err(|why| location.fail(why))?;
     }
     Ok(Subject {
-        place: place.clone(),
+        location: location.clone(),
         compatibility: fields.optional("compatibility", |node| node.one_of(&LEVELS, |level| level))?,
         versions: fields.each("versions", |node| read_version(node, folder))?,
     })
@@ -112,11 +112,11 @@ fn read_version(node: &Node, folder: &Path) -> Result<Version> {
         (None, Some(text)) => {
             SchemaText::Inline(text.name().map_err(|failure| failure.hint("write the schema below `schema: |`"))?)
         }
-        _ => return Err(node.place.fail("a version has either `file` or `schema`")),
+        _ => return Err(node.location.fail("a version has either `file` or `schema`")),
     };
     let kind = |node: &Node| node.one_of(Kind::value_variants(), |kind| Format::from(kind).name());
     Ok(Version {
-        place: node.place.clone(),
+        location: node.location.clone(),
         label: fields.optional("label", Node::name)?,
         is_checked: fields.optional("checked", |node| node.parse(str::parse))?.unwrap_or(true),
         text,
@@ -132,7 +132,7 @@ fn read_reference(node: &Node) -> Result<Reference> {
     let target = match (fields.get("version"), fields.get("label")) {
         (Some(number), None) => Target::Number(number.count()?),
         (None, Some(label)) => Target::Label(label.name()?),
-        _ => return Err(node.place.fail("a reference has either `version` or `label`")),
+        _ => return Err(node.location.fail("a reference has either `version` or `label`")),
     };
     Ok(Reference { name: fields.required("name")?.name()?, subject: fields.required("subject")?.name()?, target })
 }
@@ -151,7 +151,7 @@ impl Version {
         }
 
         let mut definition = match &self.text {
-            SchemaText::File(path) => file::read(path, self.kind).map_err(self.place.blame())?,
+            SchemaText::File(path) => file::read(path, self.kind).map_err(self.location.blame())?,
             SchemaText::Inline(text) => {
                 let kind = self.kind.map_or(Format::Avro, Format::from).name().to_owned();
                 Definition { kind, schema: text.clone(), ..Definition::default() }

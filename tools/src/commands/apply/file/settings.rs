@@ -15,15 +15,15 @@ pub(super) fn read(node: &Node) -> Result<Settings> {
     by_name(node, read_setting)
 }
 
-fn read_setting(Member { key, place, node }: &Member) -> Result<Placed<String>> {
+fn read_setting(Member { key, location, node }: &Member) -> Result<Placed<String>> {
     if is_throttle(key) {
-        return Err(place.fail(format_args!("`thalweg reassign` sets and removes {key}")));
+        return Err(location.fail(format_args!("`thalweg reassign` sets and removes {key}")));
     }
     let value = match node.list() {
         Ok(elements) => elements.iter().map(Node::text).collect::<Result<Vec<_>>>()?.join(","),
         Err(_) => without_exponent(node.text()?.trim()),
     };
-    Ok(Placed { value, place: place.clone() })
+    Ok(Placed { value, location: location.clone() })
 }
 
 pub(super) fn write(own: &[Entry]) -> Tree {

@@ -12,7 +12,7 @@ use crate::rate;
 const OF_CLUSTER: [&str; 5] = ["spaces", "users", "rules", "roles", "quotas"];
 
 /// The file has a space's whole definition.
-pub(super) fn read(Member { key: name, place, node }: &Member) -> Result<Placed<Space>> {
+pub(super) fn read(Member { key: name, location, node }: &Member) -> Result<Placed<Space>> {
     let fields = node.fields(&[
         "prefix",
         "owner",
@@ -42,7 +42,7 @@ pub(super) fn read(Member { key: name, place, node }: &Member) -> Result<Placed<
             .optional("max_bytes", |node| node.parse(|text| number(text).or_else(|_| rate::parse_size(text))))?,
         is_protected: fields.optional("protected", |node| node.parse(str::parse))?.unwrap_or(false),
     };
-    Ok(Placed { value: space, place: place.clone() })
+    Ok(Placed { value: space, location: location.clone() })
 }
 
 fn read_map(node: &Node) -> Result<BTreeMap<String, String>> {
@@ -55,10 +55,10 @@ pub(super) fn read_scope(sections: &Fields<'_>) -> Result<Option<Placed<String>>
     for section in OF_CLUSTER {
         if let Some(found) = sections.get(section) {
             let problem = format!("a file that names its space cannot have the section `{section}`");
-            return Err(found.place.fail(problem).hint("keep it in the file of the cluster's operators"));
+            return Err(found.location.fail(problem).hint("keep it in the file of the cluster's operators"));
         }
     }
-    Ok(Some(Placed { value: node.name()?, place: node.place.clone() }))
+    Ok(Some(Placed { value: node.name()?, location: node.location.clone() }))
 }
 
 pub(crate) fn write(space: &Space) -> Tree {

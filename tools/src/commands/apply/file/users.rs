@@ -7,11 +7,11 @@ use thalweg_admin::access::users::MECHANISMS;
 use thalweg_protocol::scram::Mechanism;
 
 use super::node::{Member, Node};
-use super::{Map, Place, Result, Tree};
+use super::{FileLine, Map, Result, Tree};
 use crate::files;
 
 pub(crate) struct User {
-    pub(crate) place: Place,
+    pub(crate) location: FileLine,
     /// Without one, the user must exist, and keeps its password.
     pub(crate) password: Option<Password>,
     /// Empty if the file names none.
@@ -19,7 +19,7 @@ pub(crate) struct User {
 }
 
 pub(crate) struct Password {
-    place: Place,
+    location: FileLine,
     source: PasswordSource,
     /// A pipe can be read only once.
     text: OnceCell<String>,
@@ -30,17 +30,17 @@ enum PasswordSource {
     Variable(String),
 }
 
-pub(super) fn read(Member { key: name, place, node }: &Member, folder: &Path) -> Result<User> {
+pub(super) fn read(Member { key: name, location, node }: &Member, folder: &Path) -> Result<User> {
     let fields = node.fields(&["password", "mechanisms", "pattern"])?;
     if !fields.is_literal()? && name.starts_with("User:") {
-        return Err(place.fail("write a user's name without `User:`"));
+        return Err(location.fail("write a user's name without `User:`"));
     }
     if i16::try_from(name.len()).is_err() {
-        return Err(place.fail("a user's name has at most 32 767 bytes"));
+        return Err(location.fail("a user's name has at most 32 767 bytes"));
     }
     let known = MECHANISMS.map(|(mechanism, _)| mechanism);
     Ok(User {
-        place: place.clone(),
+        location: location.clone(),
         password: fields.optional("password", |node| read_password(node, folder))?,
         mechanisms: fields.each("mechanisms", |node| node.one_of(&known, Mechanism::name))?,
     })
@@ -52,10 +52,12 @@ fn read_password(node: &Node, folder: &Path) -> Result<Password> {
         Ok([only]) if only.key == "file" => PasswordSource::File(folder.join(only.node.name()?)),
         Ok([only]) if only.key == "env" => PasswordSource::Variable(only.node.name()?),
         _ => {
-            return Err(node.place.fail("a password never stands in this file: write {file: PATH} or {env: VARIABLE}"));
+            return Err(node
+                .location
+                .fail("a password never stands in this file: write {file: PATH} or {env: VARIABLE}"));
         }
     };
-    Ok(Password { place: node.place.clone(), source, text: OnceCell::new() })
+    Ok(Password { location: node.location.clone(), source, text: OnceCell::new() })
 }
 
 impl Password {
@@ -64,13 +66,13 @@ impl Password {
             return Ok(text);
         }
         let text = match &self.source {
-            PasswordSource::File(path) => files::read_text(path).map_err(self.place.blame())?,
+            PasswordSource::File(path) => files::read_text(path).map_err(self.location.blame())?,
             PasswordSource::Variable(name) => {
-                std::env::var(name).map_err(|_| self.place.fail(format_args!("the variable {name} is not set")))?
+                std::env::var(name).map_err(|_| self.location.fail(format_args!("the variable {name} is not set")))?
             }
         };
         let line = text.trim_end_matches(['\r', '\n']);
-        crate::password::check(line).map_err(|why| self.place.fail(why))?;
+        crate::password::check(line).map_err(|why| self.location.fail(why))?;
         Ok(self.text.get_or_init(|| line.to_owned()))
     }
 }

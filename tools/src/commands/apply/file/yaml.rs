@@ -8,14 +8,14 @@ use thalweg_protocol::unicode;
 
 use super::Result;
 use super::document::{DEPTH_MAX, NODES_MAX};
-use super::node::{Member, Node, Place, Value};
+use super::node::{FileLine, Member, Node, Value};
 
 const MERGE_KEY: &str = "<<";
 
 struct Builder<'a> {
     parser: Parser<'a, StrInput<'a>>,
     /// Of the latest event.
-    place: Place,
+    location: FileLine,
     /// Whether the latest event is `<<` without quotes.
     is_merge_key: bool,
     anchors: HashMap<usize, Anchored>,
@@ -28,15 +28,15 @@ struct Anchored {
 }
 
 pub(super) fn parse(file: &str, text: &str) -> Result<Node> {
-    let place = Place { file: file.into(), line: 1 };
+    let location = FileLine { file: file.into(), line: 1 };
     // The parser would take it for the end, and `--prune` would delete all that follows.
     if let Some(index) = text.lines().position(|line| line.contains('\0')) {
-        return Err(Place { line: index + 1, ..place }.fail("the file has a zero byte: save it as UTF-8 text"));
+        return Err(FileLine { line: index + 1, ..location }.fail("the file has a zero byte: save it as UTF-8 text"));
     }
 
     let mut builder = Builder {
         parser: Parser::new_from_str(text),
-        place: place.clone(),
+        location: location.clone(),
         is_merge_key: false,
         anchors: HashMap::new(),
         nodes: 0,
@@ -46,10 +46,10 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Node> {
         match (&*node.value, &document) {
             (Value::Null, _) => {}
             (_, None) => document = Some(node),
-            (_, Some(_)) => return Err(node.place.fail("a second document begins: put all into one")),
+            (_, Some(_)) => return Err(node.location.fail("a second document begins: put all into one")),
         }
     }
-    document.ok_or_else(|| place.fail("the file is empty"))
+    document.ok_or_else(|| location.fail("the file is empty"))
 }
 
 /// The line of the first key or value with an undecodable byte. [`parse`] reports any other mistake.
@@ -64,12 +64,12 @@ impl<'a> Builder<'a> {
     fn event(&mut self) -> Result<Event<'a>> {
         for parsed in self.parser.by_ref() {
             let (event, span) = parsed.map_err(|error| {
-                let place = Place { line: error.marker().line(), ..self.place.clone() };
-                place
+                let location = FileLine { line: error.marker().line(), ..self.location.clone() };
+                location
                     .fail(error.info())
                     .hint("indent with spaces, and put quotes around a value that begins with `*` or has `: `")
             })?;
-            self.place.line = span.start.line();
+            self.location.line = span.start.line();
             self.is_merge_key = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if text == MERGE_KEY);
             if !matches!(event, Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd) {
                 return Ok(event);
@@ -81,9 +81,9 @@ impl<'a> Builder<'a> {
     /// `None` at the end of the enclosing list, map or stream.
     fn node(&mut self, depth: usize) -> Result<Option<Node>> {
         let event = self.event()?;
-        let place = self.place.clone();
+        let location = self.location.clone();
         if depth > DEPTH_MAX || self.nodes > NODES_MAX {
-            return Err(place.fail(format_args!("the file has more than {DEPTH_MAX} levels or {NODES_MAX} values")));
+            return Err(location.fail(format_args!("the file has more than {DEPTH_MAX} levels or {NODES_MAX} values")));
         }
         let nodes_before = self.nodes;
         self.nodes += 1;
@@ -92,7 +92,7 @@ impl<'a> Builder<'a> {
             Event::Scalar(.., Some(tag)) | Event::SequenceStart(_, Some(tag)) | Event::MappingStart(_, Some(tag))
                 if !tag.is_yaml_core_schema() =>
             {
-                return Err(place.fail("tags such as `!include` are not supported"));
+                return Err(location.fail("tags such as `!include` are not supported"));
             }
             Event::Scalar(text, ScalarStyle::Plain, anchor, None) if ["", "~", "null"].contains(&&*text) => {
                 (Value::Null, anchor)
@@ -102,14 +102,14 @@ impl<'a> Builder<'a> {
             Event::MappingStart(anchor, _) => (self.map(depth + 1)?, anchor),
             Event::Alias(anchor) => {
                 let anchored =
-                    self.anchors.get(&anchor).ok_or_else(|| place.fail("the alias lies within its own anchor"))?;
+                    self.anchors.get(&anchor).ok_or_else(|| location.fail("the alias lies within its own anchor"))?;
                 self.nodes += anchored.nodes;
                 return Ok(Some(anchored.node.clone()));
             }
             _ => return Ok(None),
         };
 
-        let node = Node { place, value: Rc::new(value) };
+        let node = Node { location, value: Rc::new(value) };
         if anchor != 0 {
             self.anchors.insert(anchor, Anchored { node: node.clone(), nodes: self.nodes - nodes_before });
         }
@@ -127,19 +127,19 @@ impl<'a> Builder<'a> {
         while let Some(key_node) = self.node(depth)? {
             let is_merge_key = self.is_merge_key;
             let key = key_node.name()?;
-            let place = key_node.place;
-            let mut node = self.node(depth)?.ok_or_else(|| place.fail("the key has no value"))?;
+            let location = key_node.location;
+            let mut node = self.node(depth)?.ok_or_else(|| location.fail("the key has no value"))?;
             if !keys.insert(key.clone()) {
-                return Err(place.fail(format_args!("`{key:.200}` stands twice")));
+                return Err(location.fail(format_args!("`{key:.200}` stands twice")));
             }
             if matches!(*node.value, Value::Null) {
-                node.place = place.clone();
+                node.location = location.clone();
             }
 
             if is_merge_key {
                 merged = node.list().unwrap_or(std::slice::from_ref(&node)).to_vec();
             } else {
-                members.push(Member { key, place, node });
+                members.push(Member { key, location, node });
             }
         }
 

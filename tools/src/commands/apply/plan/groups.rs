@@ -5,26 +5,28 @@ use thalweg_protocol::ErrorCode;
 use super::settings::{self, Owner};
 use super::topic_requests::Mode;
 use super::{Action, Batch, Plan, Pruning, Result, Site};
-use crate::commands::apply::file::Place;
+use crate::commands::apply::file::FileLine;
 use crate::commands::apply::site::unless_denied;
 use crate::commands::config::{Alteration, Change, Resource};
 
 /// The changes of a group of the file.
 struct Update<'a> {
     alteration: Alteration,
-    place: &'a Place,
+    location: &'a FileLine,
 }
 
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let Some(wanted) = &plan.file.groups else { return Ok(()) };
-    let configured: Vec<_> =
-        wanted.iter().filter_map(|(name, group)| Some((name.as_str(), &group.place, group.config.as_ref()?))).collect();
+    let configured: Vec<_> = wanted
+        .iter()
+        .filter_map(|(name, group)| Some((name.as_str(), &group.location, group.config.as_ref()?)))
+        .collect();
     let names: Vec<&str> = configured.iter().map(|(name, _, _)| *name).collect();
 
     let mut updates = Batch::new();
     let mut resets = Batch::new();
-    for ((name, place, config), has) in configured.into_iter().zip(site.own_settings_of_groups(&names)) {
-        let mut has = has.map_err(place.blame())?;
+    for ((name, location, config), has) in configured.into_iter().zip(site.own_settings_of_groups(&names)) {
+        let mut has = has.map_err(location.blame())?;
         if plan.linked.copies_group(name) || plan.belongs_to_a_team(name) {
             // The others may be the link's, or the team's.
             has.retain(|entry| config.contains_key(&entry.key));
@@ -34,7 +36,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
         let compared = settings::compare(plan, Owner { kind: "group", name, has: &has, wanted: config });
         let alteration = Alteration { resource: Resource::Group(name.to_owned()), changes: compared.changes };
         let batch = if compared.is_resetting { &mut resets } else { &mut updates };
-        batch.push(compared.differences, Update { alteration, place });
+        batch.push(compared.differences, Update { alteration, location });
     }
     for batch in [&updates, &resets] {
         update(site, batch.items(), Mode::Validate).into_iter().collect::<Result<()>>()?;
@@ -81,5 +83,5 @@ fn prune(plan: &mut Plan<'_>, site: &mut Site, names: &[&str]) -> Result<()> {
 fn update(site: &mut Site, updates: &[Update<'_>], mode: Mode) -> Vec<Result<()>> {
     let alterations: Vec<_> = updates.iter().map(|update| update.alteration.clone()).collect();
     let outcomes = settings::alter(site, &alterations, mode);
-    updates.iter().zip(outcomes).map(|(update, outcome)| outcome.map_err(update.place.blame())).collect()
+    updates.iter().zip(outcomes).map(|(update, outcome)| outcome.map_err(update.location.blame())).collect()
 }

@@ -106,16 +106,16 @@ impl Serialize for Action {
 
 impl<'a> Plan<'a> {
     pub(super) fn make(file: &'a File, site: &mut Site, pruning: Pruning) -> Result<Self> {
-        if let Some(Placed { value: wanted, place }) = &file.cluster {
+        if let Some(Placed { value: wanted, location }) = &file.cluster {
             let (id, _) = site.cluster.nodes()?;
             if id != *wanted {
-                return Err(place
+                return Err(location
                     .fail(format_args!("the file is for cluster {wanted}, and this is {id}"))
                     .hint("check -b or --profile"));
             }
         }
-        if let Some(Placed { value: name, place }) = &file.space {
-            spaces::check_scope(file, site.confine_to(name).map_err(place.blame())?)?;
+        if let Some(Placed { value: name, location }) = &file.space {
+            spaces::check_scope(file, site.confine_to(name).map_err(location.blame())?)?;
         }
         let plan = Self::compare(file, site, pruning)?;
         plan.warnings.iter().for_each(|warning| progress::note(format!("warning: {}", printable(warning))));

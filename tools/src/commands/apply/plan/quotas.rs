@@ -34,7 +34,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     plan.add_all(batch, move |site, changes| {
         let outcomes = wait_each(quotas::alter_all(site.cluster.brokers(), changes));
         let blamed = changes.iter().zip(outcomes).map(|(change, outcome)| match wanted.get(&change.entity) {
-            Some(limits) => outcome.map_err(limits.place.blame()),
+            Some(limits) => outcome.map_err(limits.location.blame()),
             None => outcome,
         });
         blamed.collect()

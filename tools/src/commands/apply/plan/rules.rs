@@ -8,13 +8,14 @@ use crate::cluster::wait;
 
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let file = plan.file;
-    let places = [file.rules.as_ref().map(|rules| &rules.place), file.roles.as_ref().map(|roles| &roles.place)];
-    let Some(place) = places.into_iter().flatten().next() else { return Ok(()) };
+    let locations =
+        [file.rules.as_ref().map(|rules| &rules.location), file.roles.as_ref().map(|roles| &roles.location)];
+    let Some(location) = locations.into_iter().flatten().next() else { return Ok(()) };
     let Some(existing) = site.rules()? else {
         if wanted(plan, &Rules::new(), Pruning::On, &Roles::default()).is_empty() {
             return Ok(());
         }
-        return Err(place
+        return Err(location
             .fail("the cluster has no authorizer, so no rule would apply")
             .hint("set authorizer.class.name: docs/security/acls.md"));
     };
@@ -27,13 +28,13 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
         let problem = format!(
             "{principal} would get {operation} on {resource}, because a role has members or rules beyond the file"
         );
-        return Err(place
+        return Err(location
             .fail(problem)
             .hint("add those to the file, or delete them with --prune; `thalweg role` removes spared ones"));
     }
     plan.add_all(batch_of(Action::Create, created), |site, created| {
         let outcomes = apply(site, &Change { created: created.to_vec(), deleted: Vec::new() });
-        outcomes.into_iter().map(|outcome| outcome.map_err(place.blame())).collect()
+        outcomes.into_iter().map(|outcome| outcome.map_err(location.blame())).collect()
     });
 
     if plan.linked.has_rules {

@@ -71,8 +71,9 @@ impl Named<'_> {
         let Err(failure) = mode.excuse(outcome) else { return Ok(()) };
         let message = failure.to_string();
         let settings = self.topic.config.iter().flatten().filter(|(key, _)| message.contains(*key));
-        let place = settings.max_by_key(|(key, _)| key.len()).map_or(&self.topic.place, |(_, setting)| &setting.place);
-        Err(failure.context(place))
+        let location =
+            settings.max_by_key(|(key, _)| key.len()).map_or(&self.topic.location, |(_, setting)| &setting.location);
+        Err(failure.context(location))
     }
 }
 
@@ -248,7 +249,7 @@ fn move_replicas(site: &mut Site, topics: &[(Named<'_>, u16)], mode: Mode) -> Ve
     }
     let outcomes = topics
         .iter()
-        .map(|(named, _)| failures.remove(named.name).map_or(Ok(()), Err).map_err(named.topic.place.blame()));
+        .map(|(named, _)| failures.remove(named.name).map_or(Ok(()), Err).map_err(named.topic.location.blame()));
     outcomes.collect()
 }
 

@@ -27,16 +27,18 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
             None if plan.linked.awaits(name) => {
                 let advice = "`thalweg topic create` makes a local topic";
                 plan.warnings
-                    .push(format!("{}: topic `{name}` is left to the link that selects it; {advice}", topic.place));
+                    .push(format!("{}: topic `{name}` is left to the link that selects it; {advice}", topic.location));
             }
             None => missing.push(vec![Action::Create.of("topic", name, summary(named))], named),
             Some(_) if plan.linked.mirrors.contains(name) => {
-                plan.warnings.push(format!("{}: topic `{name}` is a mirror, and is left to its link", topic.place));
+                plan.warnings.push(format!("{}: topic `{name}` is a mirror, and is left to its link", topic.location));
             }
             Some(has) => {
                 if let Some(offline) = has.partitions.iter().find(|partition| partition.leader.is_none()) {
-                    plan.warnings
-                        .push(format!("{}: partition {} of topic `{name}` has no leader", topic.place, offline.index));
+                    plan.warnings.push(format!(
+                        "{}: partition {} of topic `{name}` has no leader",
+                        topic.location, offline.index
+                    ));
                 }
                 plan_partitions(&mut updates, named, has)?;
                 plan_replicas(&mut updates, named, has);
@@ -128,7 +130,7 @@ fn plan_partitions<'a>(updates: &mut Batch<Update<'a>>, named: Named<'a>, has: &
     let Some(after) = named.topic.partitions.filter(|after| *after != before) else { return Ok(()) };
     if after < before {
         let problem = format!("topic `{}` has {before} partitions, and their number cannot fall", named.name);
-        return Err(named.topic.place.fail(problem).hint(format!("write partitions: {before}")));
+        return Err(named.topic.location.fail(problem).hint(format!("write partitions: {before}")));
     }
 
     let difference = Action::Alter.of("topic", named.name, format!("partitions: {before} -> {after}"));

@@ -47,7 +47,7 @@ fn plan_passwords<'a>(plan: &mut Plan<'a>, site: &mut Site, logins: Vec<Login<'a
             Some(Some(true)) => {}
             Some(None) => plan.warnings.push(format!(
                 "{}: the password of `{}` stays as it is: comparing it needs Thalweg 0.4, and the right to alter the cluster",
-                login.user.place, login.name
+                login.user.location, login.name
             )),
             _ if plan.own_user.as_deref() == Some(login.name) => {
                 plan.own_password = Batch::of(vec![login.difference()], login).into_step(set_passwords);
@@ -67,7 +67,7 @@ fn set_passwords(site: &mut Site, logins: &[Login<'_>]) -> Vec<Result<()>> {
         changes.push(Change::password(login.name, Hashes::of(login.password, &mechanisms), &[]));
     }
     let outcomes = wait_each(users::alter(site.cluster.brokers(), &changes));
-    logins.iter().zip(outcomes).map(|(login, outcome)| outcome.map_err(login.user.place.blame())).collect()
+    logins.iter().zip(outcomes).map(|(login, outcome)| outcome.map_err(login.user.location.blame())).collect()
 }
 
 fn prune(plan: &mut Plan<'_>, wanted: &BTreeMap<String, User>, mut existing: Users) {
@@ -102,7 +102,7 @@ impl<'a> Login<'a> {
             None => {
                 let problem =
                     format!("user `{name}` has no login with {} yet, so it needs a password", names(&lacking));
-                Err(user.place.fail(problem).hint("add password: {file: PATH} or password: {env: VARIABLE}"))
+                Err(user.location.fail(problem).hint("add password: {file: PATH} or password: {env: VARIABLE}"))
             }
         }
     }

@@ -17,43 +17,43 @@ const LOOKS_MAX: usize = 5_000_000;
 type Novelty = u32;
 
 /// Value of each tag.
-pub(super) type Place = Vec<Option<StrBytes>>;
+pub(super) type RackTags = Vec<Option<StrBytes>>;
 
 /// The processes in each rack, and the racks that hold each task.
 #[derive(Debug, Default)]
 pub(super) struct Racks {
     /// Processes in ascending order of load.
-    by_place: BTreeMap<Place, BTreeSet<(Load, StrBytes)>>,
-    places: BTreeMap<StrBytes, Place>,
-    holders: BTreeMap<TaskId, Vec<Place>>,
+    by_rack_tags: BTreeMap<RackTags, BTreeSet<(Load, StrBytes)>>,
+    all_rack_tags: BTreeMap<StrBytes, RackTags>,
+    holders: BTreeMap<TaskId, Vec<RackTags>>,
     looks: usize,
 }
 
 impl Racks {
-    pub(super) fn add(&mut self, process: &StrBytes, place: &Place, load: Load) {
-        if place.is_empty() || self.places.contains_key(process) {
+    pub(super) fn add(&mut self, process: &StrBytes, rack_tags: &RackTags, load: Load) {
+        if rack_tags.is_empty() || self.all_rack_tags.contains_key(process) {
             return;
         }
-        self.places.insert(process.clone(), place.clone());
-        self.by_place.entry(place.clone()).or_default().insert((load, process.clone()));
+        self.all_rack_tags.insert(process.clone(), rack_tags.clone());
+        self.by_rack_tags.entry(rack_tags.clone()).or_default().insert((load, process.clone()));
     }
 
     /// Records that the process received the task, and updates its load.
     pub(super) fn note(&mut self, process: &StrBytes, task: &TaskId, before: Load, after: Load) {
-        let Some(place) = self.places.get(process) else { return };
-        if let Some(processes) = self.by_place.get_mut(place) {
+        let Some(rack_tags) = self.all_rack_tags.get(process) else { return };
+        if let Some(processes) = self.by_rack_tags.get_mut(rack_tags) {
             processes.remove(&(before, process.clone()));
             processes.insert((after, process.clone()));
         }
-        self.holders.entry(task.clone()).or_default().push(place.clone());
+        self.holders.entry(task.clone()).or_default().push(rack_tags.clone());
     }
 
-    fn novelty(&self, place: &Place, task: &TaskId) -> Novelty {
+    fn novelty(&self, rack_tags: &RackTags, task: &TaskId) -> Novelty {
         let holders = self.holders.get(task).map(Vec::as_slice).unwrap_or_default();
         let is_new = |(at, value): (usize, &Option<StrBytes>)| {
             value.is_some() && !holders.iter().any(|holder| holder.get(at) == Some(value))
         };
-        let bits = place.iter().enumerate().take(Novelty::BITS as usize);
+        let bits = rack_tags.iter().enumerate().take(Novelty::BITS as usize);
         bits.fold(0, |novelty, bit| novelty | Novelty::from(is_new(bit)) << (Novelty::BITS - 1 - bit.0 as u32))
     }
 }
@@ -63,7 +63,7 @@ impl State<'_> {
     /// existing state go first, so others cannot use up those members' quotas.
     pub(super) fn assign_standby_by_rack(&mut self, tasks: &[TaskId]) -> BTreeMap<TaskId, usize> {
         let mut given = BTreeMap::new();
-        if self.racks.places.is_empty() {
+        if self.racks.all_rack_tags.is_empty() {
             return given;
         }
         for back in [true, false] {
@@ -81,13 +81,13 @@ impl State<'_> {
 
     /// Picks a member in a rack that is new to the task. With `back`, only members that had its state qualify.
     fn in_new_rack(&mut self, task: &TaskId, back: bool) -> Option<StrBytes> {
-        self.racks.looks += self.racks.by_place.keys().map(Vec::len).sum::<usize>();
+        self.racks.looks += self.racks.by_rack_tags.keys().map(Vec::len).sum::<usize>();
         if self.racks.looks > LOOKS_MAX {
             return None;
         }
         let mut best: (Novelty, Option<(Load, StrBytes)>) = (0, None);
-        for (place, processes) in &self.racks.by_place {
-            let novelty = self.racks.novelty(place, task);
+        for (rack_tags, processes) in &self.racks.by_rack_tags {
+            let novelty = self.racks.novelty(rack_tags, task);
             if novelty == 0 || novelty < best.0 {
                 continue;
             }
@@ -98,8 +98,8 @@ impl State<'_> {
         }
         let (novelty, lightest) = best;
         let is_as_new = |member: &StrBytes| {
-            let place = self.members.get(member).and_then(|spec| self.racks.places.get(&spec.process_id));
-            place.is_some_and(|place| self.racks.novelty(place, task) == novelty)
+            let rack_tags = self.members.get(member).and_then(|spec| self.racks.all_rack_tags.get(&spec.process_id));
+            rack_tags.is_some_and(|rack_tags| self.racks.novelty(rack_tags, task) == novelty)
         };
         let had = self.standby_for(task, is_as_new).filter(|_| novelty > 0);
         if back { had } else { had.or_else(|| lightest.map(|(_, member)| member)) }

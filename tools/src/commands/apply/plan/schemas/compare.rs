@@ -47,7 +47,7 @@ pub(super) fn all<'a>(
         match waiting.next() {
             None => return Ok(comparisons),
             Some(entry) if numbers.len() == labelled => {
-                return Err(entry.place.fail("the labels of this schema's references lead in a circle"));
+                return Err(entry.location.fail("the labels of this schema's references lead in a circle"));
             }
             Some(_) => {}
         }
@@ -72,10 +72,10 @@ impl<'a> Comparison<'a> {
     /// Returns the number that the version has or will get.
     fn place(&mut self, registry: &Registry, existing: &Versions, mut next: Missing<'a>) -> Result<i32> {
         let name = self.name;
-        let place = &next.entry.place;
-        let Some(number) = find(registry, &next.version, existing).map_err(place.blame())? else {
+        let location = &next.entry.location;
+        let Some(number) = find(registry, &next.version, existing).map_err(location.blame())? else {
             if self.missing.iter().any(|earlier| earlier.version.definition == next.version.definition) {
-                return Err(place.fail("this schema is listed twice"));
+                return Err(location.fail("this schema is listed twice"));
             }
             let number = self.last_number(registry)?.saturating_add(1);
             next.version.version = number;
@@ -86,11 +86,11 @@ impl<'a> Comparison<'a> {
         if let Some(earlier) = self.missing.first() {
             let problem =
                 format!("this schema is not registered, and would become later than {name}:{number} below it");
-            return Err(earlier.entry.place.fail(problem).hint("remove it, or move it to the end of `versions`"));
+            return Err(earlier.entry.location.fail(problem).hint("remove it, or move it to the end of `versions`"));
         }
         if Some(number) < self.last_found {
             let problem = format!("this schema is {name}:{number}, but follows a later version");
-            return Err(place.fail(problem).hint("list the oldest first"));
+            return Err(location.fail(problem).hint("list the oldest first"));
         }
         self.last_found = Some(number);
         Ok(number)

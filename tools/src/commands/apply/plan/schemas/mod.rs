@@ -67,7 +67,7 @@ fn plan_levels<'a>(
     let configs = registry.each(&scopes, |registry, scope| registry.config(scope).map_err(|error| (*scope, error)));
     let configs = configs.map_err(|(scope, error)| {
         let name = if scope.is_empty() { REGISTRY } else { scope };
-        wanted[name].place.blame()(error)
+        wanted[name].location.blame()(error)
     })?;
 
     let mut changed = BTreeSet::new();
@@ -78,7 +78,9 @@ fn plan_levels<'a>(
             changed.insert(name.as_str());
             plan.add(
                 vec![Action::Alter.of("schema", name, format!("compatibility: {before} -> {level}"))],
-                move |site| site.registry.set_config(scope, &Config::with_level(level)).map_err(subject.place.blame()),
+                move |site| {
+                    site.registry.set_config(scope, &Config::with_level(level)).map_err(subject.location.blame())
+                },
             );
         }
     }
@@ -90,7 +92,7 @@ fn check_compatibility(
     Missing { version, entry }: &Missing<'_>,
     existing: &Versions,
 ) -> Result<()> {
-    let place = &entry.place;
+    let location = &entry.location;
     if !entry.is_checked
         || versions_of(existing, &version.subject).next().is_none()
         || !has_references(existing, version)
@@ -98,13 +100,13 @@ fn check_compatibility(
         return Ok(());
     }
     let verdict =
-        registry.check(&Selector::latest(&version.subject), &version.definition, false).map_err(place.blame())?;
+        registry.check(&Selector::latest(&version.subject), &version.definition, false).map_err(location.blame())?;
     if verdict.is_compatible {
         return Ok(());
     }
     let reason = verdict.messages.into_iter().flatten().next().unwrap_or_default();
     let failure =
-        place.fail(format_args!("the schema is incompatible with subject `{}`: {reason:.500}", version.subject));
+        location.fail(format_args!("the schema is incompatible with subject `{}`: {reason:.500}", version.subject));
     Err(failure.hint("`thalweg schema check` shows all reasons"))
 }
 
@@ -121,7 +123,7 @@ fn plan_registrations<'a>(plan: &mut Plan<'a>, mut missing: Vec<Missing<'a>>, al
             }
 
             let rigor = if entry.is_checked { Rigor::New } else { Rigor::Stored };
-            imports(&version, all).parse(&version.definition, rigor).map_err(entry.place.blame())?;
+            imports(&version, all).parse(&version.definition, rigor).map_err(entry.location.blame())?;
             all.insert(version.key(), version.clone());
 
             plan_registration(plan, Missing { version, entry });
@@ -132,7 +134,7 @@ fn plan_registrations<'a>(plan: &mut Plan<'a>, mut missing: Vec<Missing<'a>>, al
         {
             let (subject, number) = version.needs().find(|key| !all.contains_key(key)).unwrap_or_default();
             return Err(entry
-                .place
+                .location
                 .fail(format_args!("the schema refers to {subject}:{number}, which does not exist before it")));
         }
         missing = waiting;
@@ -144,11 +146,11 @@ fn plan_registration<'a>(plan: &mut Plan<'a>, Missing { version, entry }: Missin
     let (checks, remark) = if entry.is_checked { (Checks::Apply, "") } else { (Checks::Waived, ", unchecked") };
     let detail = format!("version {}, {}{remark}", version.version, version.definition.kind);
     plan.add(vec![Action::Create.of("schema", &version.subject, detail)], move |site| {
-        let number = register::version(&site.registry, &version, checks).map_err(entry.place.blame())?;
+        let number = register::version(&site.registry, &version, checks).map_err(entry.location.blame())?;
         // The planned references to this label would name another schema.
         if entry.label.is_some() && number != version.version {
             let problem = format!("this schema has become version {number}, and not {}", version.version);
-            return Err(entry.place.fail(problem));
+            return Err(entry.location.fail(problem));
         }
         Ok(())
     });

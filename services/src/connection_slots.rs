@@ -18,23 +18,23 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The connections of a node that no core serves.
 pub struct Sockets {
-    pub admin: Arc<Places>,
-    pub registry: Arc<Places>,
-    pub console: Arc<Places>,
-    pub proxy: Arc<Places>,
-    pub tables: Arc<Places>,
-    pub links: Arc<Places>,
+    pub admin: Arc<ConnectionSlots>,
+    pub registry: Arc<ConnectionSlots>,
+    pub console: Arc<ConnectionSlots>,
+    pub proxy: Arc<ConnectionSlots>,
+    pub tables: Arc<ConnectionSlots>,
+    pub links: Arc<ConnectionSlots>,
 }
 
 impl Sockets {
     pub fn new(shares: &FileShares) -> Self {
         Self {
-            admin: Places::new(shares.admin),
-            registry: Places::new(shares.registry),
-            console: Places::new(shares.console),
-            proxy: Places::new(shares.proxy),
-            tables: Places::new(shares.tables),
-            links: Places::new(shares.links),
+            admin: ConnectionSlots::new(shares.admin),
+            registry: ConnectionSlots::new(shares.registry),
+            console: ConnectionSlots::new(shares.console),
+            proxy: ConnectionSlots::new(shares.proxy),
+            tables: ConnectionSlots::new(shares.tables),
+            links: ConnectionSlots::new(shares.links),
         }
     }
 }
@@ -48,7 +48,7 @@ pub struct Patience {
     pub asking: Duration,
 }
 
-pub struct Places {
+pub struct ConnectionSlots {
     total: usize,
     free: Arc<Semaphore>,
     taken: Mutex<BTreeMap<u64, Arc<Occupant>>>,
@@ -68,24 +68,24 @@ struct Activity {
 }
 
 /// Counts a connection until it is dropped.
-pub struct Place {
-    places: Arc<Places>,
+pub struct ConnectionSlot {
+    slots: Arc<ConnectionSlots>,
     id: u64,
     occupant: Arc<Occupant>,
     _permit: OwnedSemaphorePermit,
 }
 
-/// A stream with its place. It fails after its eviction.
-pub struct Placed<S> {
+/// A stream with its slot. It fails after its eviction.
+pub struct CountedStream<S> {
     stream: S,
-    place: Place,
+    slot: ConnectionSlot,
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Places {
+impl ConnectionSlots {
     fn new(total: usize) -> Arc<Self> {
         let free = Arc::new(Semaphore::new(total));
         Arc::new(Self { total, free, taken: Mutex::default(), next_id: 0.into(), evictions: 0.into() })
@@ -103,12 +103,12 @@ impl Places {
         self.evictions.load(Ordering::Relaxed)
     }
 
-    pub fn try_take(self: &Arc<Self>) -> Option<Place> {
+    pub fn try_take(self: &Arc<Self>) -> Option<ConnectionSlot> {
         Arc::clone(&self.free).try_acquire_owned().ok().map(|permit| self.occupy(permit))
     }
 
     /// Waits until a connection ends, or has been silent for long enough to be closed.
-    pub async fn take(self: &Arc<Self>, patience: Patience) -> Place {
+    pub async fn take(self: &Arc<Self>, patience: Patience) -> ConnectionSlot {
         loop {
             if self.free.available_permits() == 0 {
                 self.evict_one(patience);
@@ -130,12 +130,12 @@ impl Places {
         }
     }
 
-    fn occupy(self: &Arc<Self>, permit: OwnedSemaphorePermit) -> Place {
+    fn occupy(self: &Arc<Self>, permit: OwnedSemaphorePermit) -> ConnectionSlot {
         let activity = Activity { last: Instant::now(), is_asking: false, is_evicted: false, waker: None };
         let occupant = Arc::new(Occupant(Mutex::new(activity)));
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         lock(&self.taken).insert(id, Arc::clone(&occupant));
-        Place { places: Arc::clone(self), id, occupant, _permit: permit }
+        ConnectionSlot { slots: Arc::clone(self), id, occupant, _permit: permit }
     }
 }
 
@@ -162,7 +162,7 @@ impl Occupant {
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "closed to make room for other clients")));
         }
         if polled.is_ready() {
-            // A request's time runs from its first bytes, so that a client cannot keep its place by trickling.
+            // A request's time runs from its first bytes, so that a client cannot keep its slot by trickling.
             let continues_request = is_read && activity.is_asking;
             if !continues_request {
                 activity.last = Instant::now();
@@ -175,9 +175,9 @@ impl Occupant {
     }
 }
 
-impl Place {
-    pub const fn with<S>(self, stream: S) -> Placed<S> {
-        Placed { stream, place: self }
+impl ConnectionSlot {
+    pub const fn with<S>(self, stream: S) -> CountedStream<S> {
+        CountedStream { stream, slot: self }
     }
 
     pub(crate) fn occupant(&self) -> Arc<Occupant> {
@@ -185,23 +185,23 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        lock(&self.places.taken).remove(&self.id);
+        lock(&self.slots.taken).remove(&self.id);
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Placed<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for CountedStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, to: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let polled = Pin::new(&mut self.stream).poll_read(context, to);
-        self.place.occupant.observe(context, true, polled)
+        self.slot.occupant.observe(context, true, polled)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Placed<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CountedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.place.occupant.observe(context, false, polled)
+        self.slot.occupant.observe(context, false, polled)
     }
 
     fn poll_write_vectored(
@@ -210,7 +210,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Placed<S> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.place.occupant.observe(context, false, polled)
+        self.slot.occupant.observe(context, false, polled)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -234,12 +234,12 @@ mod tests {
     #[test]
     fn further_bytes_of_a_request_do_not_renew_its_place() {
         let patience = Patience { idle: Duration::ZERO, asking: Duration::from_secs(5) };
-        let place = Places::new(1).try_take().unwrap();
+        let slot = ConnectionSlots::new(1).try_take().unwrap();
         let due_after_a_read = || {
             std::thread::sleep(Duration::from_millis(2));
-            let read = place.occupant.observe(&Context::from_waker(Waker::noop()), true, Poll::Ready(Ok(())));
+            let read = slot.occupant.observe(&Context::from_waker(Waker::noop()), true, Poll::Ready(Ok(())));
             assert!(read.is_ready());
-            place.occupant.gives_way_at(patience)
+            slot.occupant.gives_way_at(patience)
         };
 
         let first = due_after_a_read();
