@@ -68,15 +68,15 @@ pub enum Job {
     },
     /// Without `reads_records`, only the indexes are read.
     Verify {
-        source: Source,
+        source: RestorePoint,
         reads_records: bool,
     },
     RestoreCluster {
-        source: Source,
+        source: RestorePoint,
         is_dry: bool,
     },
     RestoreTopic {
-        source: Source,
+        source: RestorePoint,
         topic: String,
         name: String,
         is_dry: bool,
@@ -96,7 +96,7 @@ pub enum Job {
 
 /// A backup, or the newest cut that fits.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Source {
+pub struct RestorePoint {
     /// An id or a folder.
     pub cluster: Option<String>,
     pub backup: Option<String>,
@@ -114,7 +114,7 @@ pub struct Source {
     pub consent: Consent,
 }
 
-impl Source {
+impl RestorePoint {
     /// [`Self::consent`], with the records that [`Self::accepts_loss`] gives up.
     pub fn full_consent(&self) -> Consent {
         if self.accepts_loss { self.consent.clone().with(LossKind::RemovedRecords) } else { self.consent.clone() }

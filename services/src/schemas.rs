@@ -1,7 +1,7 @@
 //! The node's schema registry, for other services. It works without the registry's listener.
 
 use thalweg_client::driver::BoxFuture;
-use thalweg_decoder::Source;
+use thalweg_decoder::SchemaSource;
 use thalweg_schema::wire::SchemaKey;
 
 use crate::Caller;
@@ -12,7 +12,7 @@ pub trait Schemas: Send + Sync {
     fn request(&self, caller: Caller, method: &str, target: &str, body: Vec<u8>) -> Answer<Vec<u8>>;
 
     /// `subject` picks the context in which an id counts.
-    fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<Source>;
+    fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<SchemaSource>;
 }
 
 pub type Answer<T> = BoxFuture<'static, Result<T, Refusal>>;

@@ -3,7 +3,7 @@
 use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-pub(crate) use thalweg_tools_base::global::{Global, Source, Sources};
+pub(crate) use thalweg_tools_base::global::{Global, OptionSource, OptionSources};
 
 use crate::commands::access::{acl, quota, role, token, user};
 use crate::commands::{
@@ -33,11 +33,11 @@ impl Cli {
         let matches = grammar.try_get_matches().unwrap_or_else(|error| without_harmful_tip(error).exit());
         let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         let source = |name| match matches.value_source(name) {
-            Some(ValueSource::CommandLine) => Source::Flag,
-            Some(ValueSource::EnvVariable) => Source::Environment,
-            _ => Source::Default,
+            Some(ValueSource::CommandLine) => OptionSource::Flag,
+            Some(ValueSource::EnvVariable) => OptionSource::Environment,
+            _ => OptionSource::Default,
         };
-        cli.global.sources = Sources {
+        cli.global.sources = OptionSources {
             bootstrap: source("bootstrap"),
             command_config: source("command_config"),
             profile: source("profile"),

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::session::Bench;
-use crate::compare::systems::Source;
+use crate::compare::systems::SystemOrigin;
 use crate::host::host;
 
 pub(super) fn lines(bench: &Bench) -> Vec<String> {
@@ -19,18 +19,20 @@ pub(super) fn lines(bench: &Bench) -> Vec<String> {
     let programs = &bench.programs;
     for system in &bench.systems {
         let version = match &system.source {
-            Source::Start(_) if system.program.is_some() => "another build of thalwegd".to_owned(),
-            Source::Start(kind) if kind.is_thalweg() => format!(
+            SystemOrigin::Start(_) if system.program.is_some() => "another build of thalwegd".to_owned(),
+            SystemOrigin::Start(kind) if kind.is_thalweg() => format!(
                 "{}, commit {}",
                 programs.thalweg_version().unwrap_or_else(|| "version unknown".to_owned()),
                 output_of("git", &["describe", "--always", "--dirty"])
             ),
-            Source::Start(_) => format!(
+            SystemOrigin::Start(_) => format!(
                 "{} on {}",
                 programs.kafka_version().unwrap_or_default(),
                 programs.java_version().unwrap_or_default(),
             ),
-            Source::Address { bootstrap, .. } => format!("at {bootstrap}, replication factor {}", bench.replication),
+            SystemOrigin::Address { bootstrap, .. } => {
+                format!("at {bootstrap}, replication factor {}", bench.replication)
+            }
         };
         let settings = system.settings.iter().map(|(key, value)| format!(", {key}={value}"));
         let topics = system.topic_config().map_or_else(String::new, |config| format!(", topics with {config}"));

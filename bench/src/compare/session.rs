@@ -17,7 +17,7 @@ use super::programs::Programs;
 use super::results::{Case, Line, Metrics, Results, Row, Side};
 use super::sizes::Sizes;
 use super::stalls::Watch;
-use super::systems::{Kind, Source, System};
+use super::systems::{Kind, System, SystemOrigin};
 use crate::host::spawn_on;
 use crate::load::scenario::{Produce, Scenario, Topics};
 use crate::result::Role;
@@ -133,8 +133,8 @@ impl Deployment {
         let scratch = Scratch(parent.join(format!("data-{}", system.name)));
         let dir = &scratch.0;
         let brokers = match &system.source {
-            Source::Address { bootstrap, pid } => vec![Broker::external(bootstrap, *pid)],
-            Source::Start(kind) => {
+            SystemOrigin::Address { bootstrap, pid } => vec![Broker::external(bootstrap, *pid)],
+            SystemOrigin::Start(kind) => {
                 bench.cores.await_quiet(bench.sizes.quiet_s, &bench.interrupt)?;
                 let launches = match setup.nodes {
                     1 => vec![Launch::new(*kind, system, dir, setup)?],

@@ -40,7 +40,7 @@ impl Kind {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Source {
+pub(super) enum SystemOrigin {
     Start(Kind),
     /// A running broker. Its CPU time and memory are measured only if its process id is known.
     Address {
@@ -54,7 +54,7 @@ pub(super) enum Source {
 pub struct System {
     /// The name in flags and tables.
     pub name: String,
-    pub(super) source: Source,
+    pub(super) source: SystemOrigin,
     /// The broker settings of a `--variant`.
     pub settings: Vec<(String, String)>,
     /// The `thalwegd` of a `--baseline`.
@@ -64,14 +64,14 @@ pub struct System {
 impl System {
     /// A system that is started with its defaults.
     pub fn of(kind: Kind) -> Self {
-        Self { name: kind.name().to_owned(), source: Source::Start(kind), settings: Vec::new(), program: None }
+        Self { name: kind.name().to_owned(), source: SystemOrigin::Start(kind), settings: Vec::new(), program: None }
     }
 
     /// The kind of a started system; `None` for an `--address` broker.
     pub fn kind(&self) -> Option<Kind> {
         match self.source {
-            Source::Start(kind) => Some(kind),
-            Source::Address { .. } => None,
+            SystemOrigin::Start(kind) => Some(kind),
+            SystemOrigin::Address { .. } => None,
         }
     }
 
@@ -122,7 +122,7 @@ pub(super) fn systems(
         if !stands_in {
             check_name(name, &systems).with_context(|| format!("--address {address}"))?;
         }
-        let source = Source::Address { bootstrap: bootstrap.to_owned(), pid: None };
+        let source = SystemOrigin::Address { bootstrap: bootstrap.to_owned(), pid: None };
         systems.push(System { name: name.to_owned(), source, settings: Vec::new(), program: None });
     }
     for given in pids {
@@ -130,7 +130,7 @@ pub(super) fn systems(
         let number: u32 = number.parse().with_context(|| format!("--pid {given}: `{number}` is not a process id"))?;
         let system = systems.iter_mut().find(|system| system.name == name);
         match system.map(|system| &mut system.source) {
-            Some(Source::Address { pid, .. }) => *pid = Some(number),
+            Some(SystemOrigin::Address { pid, .. }) => *pid = Some(number),
             _ => bail!("--pid {given}: no --address gives a system of that name"),
         }
         if super::meter::cpu_s(number).is_none() {
@@ -212,7 +212,7 @@ mod tests {
         let systems = systems.unwrap();
         let names: Vec<&str> = systems.iter().map(|system| system.name.as_str()).collect();
         assert_eq!(names, ["kafka", "other", "thalweg"]);
-        let other = Source::Address { bootstrap: "127.0.0.1:9092".to_owned(), pid: Some(own) };
+        let other = SystemOrigin::Address { bootstrap: "127.0.0.1:9092".to_owned(), pid: Some(own) };
         assert!(systems.iter().any(|system| system.source == other));
     }
 

@@ -11,7 +11,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
-use crate::{Job, Shelf, Source, frame};
+use crate::{Job, SchemaSource, Shelf, frame};
 
 /// The one argument of a decoder.
 pub const FLAG: &str = "--decoder";
@@ -91,7 +91,7 @@ fn serve(mut socket: &UnixStream, handlers: &[&[Handler]]) -> io::Result<()> {
     let mut buffer = Vec::new();
     loop {
         let [name, sources, fields, bytes] = frame::read(&mut socket, &mut buffer)?;
-        let sources: Vec<Source> = postcard::from_bytes(sources).expect("the node has encoded these schemas");
+        let sources: Vec<SchemaSource> = postcard::from_bytes(sources).expect("the node has encoded these schemas");
         sources.into_iter().for_each(|source| shelf.add(&source));
 
         let handler = handlers.iter().copied().flatten().find(|handler| handler.name.as_bytes() == name);

@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 
 pub use self::failure::Failure;
 pub use self::pool::{Figures, Pool};
-pub use self::shelf::{Serial, Shelf, Source};
+pub use self::shelf::{SchemaSource, Serial, Shelf};
 
 /// Enough for two schemas of the largest size.
 const DECODER_BYTES_MAX: usize = 512 << 20;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::child::Handler;
 use crate::process::{Order, Process};
-use crate::{Failure, Job, Limits, Shelf, Source, frame};
+use crate::{Failure, Job, Limits, SchemaSource, Shelf, frame};
 
 const IDLE_TIME_MAX: Duration = Duration::from_secs(120);
 const TENDING_INTERVAL: Duration = Duration::from_secs(1);
@@ -84,7 +84,7 @@ impl Pool {
     }
 
     /// Blocks until a decoder is free and has run the job. The job finds `schemas` on its shelf.
-    pub fn run<J: Job>(&self, job: &J, bytes: &[u8], schemas: &[Source]) -> Result<J::Output, Failure> {
+    pub fn run<J: Job>(&self, job: &J, bytes: &[u8], schemas: &[SchemaSource]) -> Result<J::Output, Failure> {
         let order = Order { name: J::NAME, fields: &frame::encoded(job), bytes, schemas };
         let output = match self.0.limits {
             Some(limits) => self.run_order(&order, limits)?,

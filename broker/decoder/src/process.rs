@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::{Failure, Limits, Serial, Source, child, frame, usage};
+use crate::{Failure, Limits, SchemaSource, Serial, child, frame, usage};
 
 /// The time between two looks at a decoder's memory and CPU time.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
@@ -28,7 +28,7 @@ pub(crate) struct Order<'a> {
     pub(crate) name: &'static str,
     pub(crate) fields: &'a [u8],
     pub(crate) bytes: &'a [u8],
-    pub(crate) schemas: &'a [Source],
+    pub(crate) schemas: &'a [SchemaSource],
 }
 
 pub(crate) struct Process {

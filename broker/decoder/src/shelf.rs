@@ -22,7 +22,7 @@ impl Serial {
 
 /// A schema's text, with those that it refers to.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Source {
+pub struct SchemaSource {
     pub serial: Serial,
     pub format: Format,
     pub text: Arc<str>,
@@ -30,7 +30,7 @@ pub struct Source {
     pub imports: Vec<(Arc<str>, Arc<str>)>,
 }
 
-impl Source {
+impl SchemaSource {
     pub fn size_bytes(&self) -> usize {
         self.text.len() + self.imports.iter().map(|(name, text)| name.len() + text.len()).sum::<usize>()
     }
@@ -59,7 +59,7 @@ impl Shelf {
     }
 
     /// For a schema that no later request needs.
-    pub fn parse(&self, source: &Source, rigor: Rigor) -> Result<Rc<Schema>> {
+    pub fn parse(&self, source: &SchemaSource, rigor: Rigor) -> Result<Rc<Schema>> {
         let schema = match self.last_parsed.take() {
             Some((serial, last))
                 if serial == source.serial && rigor == Rigor::Stored && last.text() == &*source.text =>
@@ -72,7 +72,7 @@ impl Shelf {
         Ok(schema)
     }
 
-    pub fn add(&mut self, source: &Source) {
+    pub fn add(&mut self, source: &SchemaSource) {
         self.schemas.insert(source.serial, source.parse(Rigor::Stored));
     }
 }

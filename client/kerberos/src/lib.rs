@@ -21,7 +21,7 @@ use std::time::{Duration, SystemTime};
 
 pub use error::{Error, Result};
 pub use files::{Config, Keytab, TicketCache, read_file};
-pub use kdc::{Contents, Credential, Source, Tickets};
+pub use kdc::{Contents, Credential, TicketSource, Tickets};
 pub use name::Name;
 pub use sasl::{Accepted, Acceptor, Client, Rejection, Replays, Server, Service};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_kerberos::{Config, Contents, Error, Keytab, Name, Source, TicketCache, Tickets};
+use thalweg_kerberos::{Config, Contents, Error, Keytab, Name, TicketCache, TicketSource, Tickets};
 
 use super::Properties;
 use super::properties::JAAS;
@@ -58,8 +58,8 @@ impl Kerberos {
         let export = || {
             let text = config_text(properties)?;
             let secret = match source(properties, &Config::parse(&text))? {
-                Source::Keytab { contents, .. } => (KEYTAB.to_owned(), contents.read()?),
-                Source::Cache(contents) => (CACHE.to_owned(), contents.read()?),
+                TicketSource::Keytab { contents, .. } => (KEYTAB.to_owned(), contents.read()?),
+                TicketSource::Cache(contents) => (CACHE.to_owned(), contents.read()?),
             };
             Ok(BTreeMap::from([secret, (CONFIG.to_owned(), text.into_bytes())]))
         };
@@ -93,12 +93,12 @@ fn keytab_path(properties: &Properties) -> Option<String> {
     if is_off && !properties.is_overridden(KEYTAB) { None } else { properties.login_option("keyTab", KEYTAB) }
 }
 
-fn source(properties: &Properties, config: &Config) -> Result<Source, Error> {
+fn source(properties: &Properties, config: &Config) -> Result<TicketSource, Error> {
     let sent = |name| properties.sent(name).map(|bytes| Contents::Bytes(bytes.to_vec()));
     let Some(path) = keytab_path(properties) else {
         properties.accept_option("useKeyTab", &["false"]);
         properties.accept_option("useTicketCache", &["true"]);
-        return sent(CACHE).map_or_else(|| cache(properties, config), Ok).map(Source::Cache);
+        return sent(CACHE).map_or_else(|| cache(properties, config), Ok).map(TicketSource::Cache);
     };
     properties.accept_option("useKeyTab", &["true"]);
     properties.accept_option("useTicketCache", &["false"]);
@@ -111,7 +111,7 @@ fn source(properties: &Properties, config: &Config) -> Result<Source, Error> {
             first.ok_or_else(|| Error::NoKey("any principal".to_owned()))?
         }
     };
-    Ok(Source::Keytab { principal, contents })
+    Ok(TicketSource::Keytab { principal, contents })
 }
 
 fn cache(properties: &Properties, config: &Config) -> Result<Contents, Error> {

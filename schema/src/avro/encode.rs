@@ -13,24 +13,30 @@ use crate::{Error, Result, decimal};
 
 /// `named` comes with a value that was decoded. Its unions are then not guessed.
 pub(crate) fn encode(avro: &Avro, value: &Json, named: Option<&Branches>, out: &mut Vec<u8>) -> Result<()> {
-    encode_from(Source::Input, avro, value, named, out)
+    encode_from(JsonDialect::Input, avro, value, named, out)
 }
 
 pub(crate) fn encode_standard(avro: &Avro, value: &Json, out: &mut Vec<u8>) -> Result<()> {
-    encode_from(Source::Standard, avro, value, None, out)
+    encode_from(JsonDialect::Standard, avro, value, None, out)
 }
 
-fn encode_from(source: Source, avro: &Avro, value: &Json, named: Option<&Branches>, out: &mut Vec<u8>) -> Result<()> {
+fn encode_from(
+    dialect: JsonDialect,
+    avro: &Avro,
+    value: &Json,
+    named: Option<&Branches>,
+    out: &mut Vec<u8>,
+) -> Result<()> {
     let root = &avro[avro.root];
     if matches!(root.kind, Kind::Bytes) {
-        out.extend(binary(root, value, source)?);
+        out.extend(binary(root, value, dialect)?);
         return Ok(());
     }
-    Encoder { avro, named, out, walk: Walk::of_schema() }.value(avro.root, value, source, &Pointer::Root)
+    Encoder { avro, named, out, walk: Walk::of_schema() }.value(avro.root, value, dialect, &Pointer::Root)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Source {
+enum JsonDialect {
     Input,
     /// A schema's defaults spell bytes as Latin-1, and know no logical types.
     Default,
@@ -55,27 +61,27 @@ impl<'a> Encoder<'a> {
         self.out.extend_from_slice(bytes);
     }
 
-    fn value(&mut self, id: TypeId, value: &Json, source: Source, at: &Pointer<'_>) -> Result<()> {
+    fn value(&mut self, id: TypeId, value: &Json, dialect: JsonDialect, at: &Pointer<'_>) -> Result<()> {
         self.walk.enter()?;
         let one = &self.avro[id];
         let outcome = match (&one.kind, value) {
-            (Kind::Union(branches), _) => self.union(branches, value, source, at),
+            (Kind::Union(branches), _) => self.union(branches, value, dialect, at),
             (Kind::Record { fields, .. }, Json::Object(members)) => match self.name_at(at) {
                 Some(name) if !is_called(one, name) => Err(lacks(name)),
-                _ => self.record(fields, members, source, at),
+                _ => self.record(fields, members, dialect, at),
             },
             (Kind::Array(inner), Json::Array(items)) => {
                 self.block(items.iter().enumerate(), |encoder, (index, item)| {
                     encoder
-                        .value(*inner, item, source, &Pointer::Item(at, index))
+                        .value(*inner, item, dialect, &Pointer::Item(at, index))
                         .map_err(|error| error.within(&index.to_string()))
                 })
             }
             (Kind::Map(inner), Json::Object(members)) => self.block(members.iter(), |encoder, (name, member)| {
                 encoder.sized(name.as_bytes());
-                encoder.value(*inner, member, source, &Pointer::Member(at, name)).map_err(|error| error.within(name))
+                encoder.value(*inner, member, dialect, &Pointer::Member(at, name)).map_err(|error| error.within(name))
             }),
-            _ => self.leaf(one, value, source),
+            _ => self.leaf(one, value, dialect),
         };
         self.walk.leave();
         outcome
@@ -98,10 +104,12 @@ impl<'a> Encoder<'a> {
         &mut self,
         fields: &IndexMap<String, Field>,
         members: &Members,
-        source: Source,
+        dialect: JsonDialect,
         at: &Pointer<'_>,
     ) -> Result<()> {
-        if let Some(unknown) = members.keys().find(|name| source != Source::Default && !fields.contains_key(*name)) {
+        if let Some(unknown) =
+            members.keys().find(|name| dialect != JsonDialect::Default && !fields.contains_key(*name))
+        {
             return Err(misfit!("the schema has no such field").within(unknown));
         }
         fields.iter().try_for_each(|(name, field)| {
@@ -109,10 +117,10 @@ impl<'a> Encoder<'a> {
                 || self.avro.branches(&field.kind).iter().any(|&id| matches!(self.avro[id].kind, Kind::Null));
             let at = &Pointer::Member(at, name);
             match (members.get(name), &field.default) {
-                (Some(value), _) => self.value(field.kind, value, source, at),
-                (None, _) if source == Source::Standard => Err(misfit!("the field is missing")),
-                (None, Some(default)) => self.value(field.kind, default, Source::Default, at),
-                (None, None) if is_nullable() => self.value(field.kind, &Json::Null, source, at),
+                (Some(value), _) => self.value(field.kind, value, dialect, at),
+                (None, _) if dialect == JsonDialect::Standard => Err(misfit!("the field is missing")),
+                (None, Some(default)) => self.value(field.kind, default, JsonDialect::Default, at),
+                (None, None) if is_nullable() => self.value(field.kind, &Json::Null, dialect, at),
                 (None, None) => Err(misfit!("the field is missing, and has no default")),
             }
             .map_err(|error| error.within(name))
@@ -123,13 +131,13 @@ impl<'a> Encoder<'a> {
         self.named.filter(|named| !named.is_empty())?.get(&at.to_string()).map(String::as_str)
     }
 
-    fn union(&mut self, branches: &[TypeId], value: &Json, source: Source, at: &Pointer<'_>) -> Result<()> {
-        if self.named.is_none() || source == Source::Default || *value == Json::Null {
-            return self.first_fitting(branches, value, source, at);
+    fn union(&mut self, branches: &[TypeId], value: &Json, dialect: JsonDialect, at: &Pointer<'_>) -> Result<()> {
+        if self.named.is_none() || dialect == JsonDialect::Default || *value == Json::Null {
+            return self.first_fitting(branches, value, dialect, at);
         }
         let Some(name) = self.name_at(at) else {
             self.require_one_record(branches, value, at)?;
-            return self.first_fitting(branches, value, source, at);
+            return self.first_fitting(branches, value, dialect, at);
         };
 
         let avro = self.avro;
@@ -138,10 +146,10 @@ impl<'a> Encoder<'a> {
         match exact.or_else(|| numbered().find(|(_, branch)| is_called(&avro[*branch], name))) {
             Some((index, branch)) => {
                 self.long(index);
-                self.value(branch, value, source, at)
+                self.value(branch, value, dialect, at)
             }
             // Another schema may have a long for an int.
-            None if Kind::primitive(name).is_some() => self.first_fitting(branches, value, source, at),
+            None if Kind::primitive(name).is_some() => self.first_fitting(branches, value, dialect, at),
             None => Err(lacks(name)),
         }
     }
@@ -156,23 +164,29 @@ impl<'a> Encoder<'a> {
 
         let start = self.out.len();
         let fitting: Vec<_> =
-            records().filter(|record| self.value(*record, value, Source::Input, at).is_ok()).take(2).collect();
+            records().filter(|record| self.value(*record, value, JsonDialect::Input, at).is_ok()).take(2).collect();
         self.out.truncate(start);
         let [first, second] = fitting[..] else { return Ok(()) };
         Err(misfit!("it fits both {} and {}, and its line names neither", avro[first].label(), avro[second].label()))
     }
 
-    fn first_fitting(&mut self, branches: &[TypeId], value: &Json, source: Source, at: &Pointer<'_>) -> Result<()> {
+    fn first_fitting(
+        &mut self,
+        branches: &[TypeId],
+        value: &Json,
+        dialect: JsonDialect,
+        at: &Pointer<'_>,
+    ) -> Result<()> {
         let avro = self.avro;
         let wrapped = value.as_object().filter(|members| members.len() == 1).and_then(Members::first);
         let wrapped = wrapped.and_then(|(label, inner)| {
             branches.iter().enumerate().find(|(_, id)| avro[**id].label() == label).map(|branch| (branch, inner))
         });
-        if source == Source::Standard && *value != Json::Null {
+        if dialect == JsonDialect::Standard && *value != Json::Null {
             let ((index, branch), inner) =
                 wrapped.ok_or_else(|| value.is_not("a union's branch, such as {\"string\": \"text\"}"))?;
             self.long(index as i64);
-            return self.value(*branch, inner, source, at);
+            return self.value(*branch, inner, dialect, at);
         }
         let mut plain: Vec<_> = branches.iter().enumerate().map(|branch| (branch, value)).collect();
         plain.sort_by_key(|((_, id), _)| reluctance(&avro[**id], value));
@@ -181,7 +195,7 @@ impl<'a> Encoder<'a> {
         let mut complaint = None;
         for ((index, &branch), value) in wrapped.into_iter().chain(plain) {
             self.long(index as i64);
-            match self.value(branch, value, source, at) {
+            match self.value(branch, value, dialect, at) {
                 Err(error @ Error::Payload(_)) if !matches!(avro[branch].kind, Kind::Null) => {
                     complaint.get_or_insert(error);
                 }
@@ -193,19 +207,19 @@ impl<'a> Encoder<'a> {
         Err(complaint.unwrap_or_else(|| value.is_not("null")))
     }
 
-    fn leaf(&mut self, one: &Type, value: &Json, source: Source) -> Result<()> {
+    fn leaf(&mut self, one: &Type, value: &Json, dialect: JsonDialect) -> Result<()> {
         let misfit = || value.is_not(one.logical.and_then(Logical::example).unwrap_or(one.label()));
         match (&one.kind, value) {
             (Kind::Null, Json::Null) => {}
             (Kind::Boolean, Json::Bool(flag)) => self.out.push(u8::from(*flag)),
-            (Kind::Int | Kind::Long, Json::String(_)) if source == Source::Standard => {
+            (Kind::Int | Kind::Long, Json::String(_)) if dialect == JsonDialect::Standard => {
                 return Err(value.is_not(one.label()));
             }
             (Kind::Int | Kind::Long, _) => {
                 // JavaScript's writers put 64-bit numbers in quotes.
                 let digits = |text: &str| text.parse().ok().filter(|_| !matches!(one.logical, Some(Logical::Date)));
                 let quoted = |text: &str| one.logical.and_then(|time| time.read(text)).or_else(|| digits(text));
-                let number = value.as_str().map_or_else(|| integer(value, source), quoted);
+                let number = value.as_str().map_or_else(|| integer(value, dialect), quoted);
                 let fits = |number: &i64| matches!(one.kind, Kind::Long) || i32::try_from(*number).is_ok();
                 self.long(number.filter(fits).ok_or_else(misfit)?);
             }
@@ -219,9 +233,9 @@ impl<'a> Encoder<'a> {
                 }
             }
             (Kind::String, Json::String(text)) => self.sized(text.as_bytes()),
-            (Kind::Bytes, _) => self.sized(&binary(one, value, source)?),
+            (Kind::Bytes, _) => self.sized(&binary(one, value, dialect)?),
             (Kind::Fixed(size), _) => {
-                let bytes = binary(one, value, source)?;
+                let bytes = binary(one, value, dialect)?;
                 let is_decimal = matches!(one.logical, Some(Logical::Decimal { .. }));
                 if bytes.len() > *size || (bytes.len() < *size && !is_decimal) {
                     return Err(misfit!("{} has {} bytes, not {size}", value.brief(), bytes.len()));
@@ -240,10 +254,10 @@ impl<'a> Encoder<'a> {
     }
 }
 
-/// Avro's own reader takes `3.0`. In other sources, that spelling chooses a union's double.
-fn integer(value: &Json, source: Source) -> Option<i64> {
+/// Avro's own reader takes `3.0`. In other dialects, that spelling chooses a union's double.
+fn integer(value: &Json, dialect: JsonDialect) -> Option<i64> {
     match value.as_i64() {
-        None if source == Source::Standard => value.as_number()?.to_i128()?.try_into().ok(),
+        None if dialect == JsonDialect::Standard => value.as_number()?.to_i128()?.try_into().ok(),
         written_whole => written_whole,
     }
 }
@@ -267,9 +281,9 @@ const fn reluctance(branch: &Type, value: &Json) -> u8 {
     }
 }
 
-fn binary(one: &Type, value: &Json, source: Source) -> Result<Vec<u8>> {
-    let bytes = match (source, one.logical) {
-        (Source::Default | Source::Standard, _) => {
+fn binary(one: &Type, value: &Json, dialect: JsonDialect) -> Result<Vec<u8>> {
+    let bytes = match (dialect, one.logical) {
+        (JsonDialect::Default | JsonDialect::Standard, _) => {
             value.as_str().and_then(|text| text.chars().map(|c| u8::try_from(c).ok()).collect())
         }
         (_, Some(Logical::Decimal { precision, scale })) => {
@@ -278,6 +292,6 @@ fn binary(one: &Type, value: &Json, source: Source) -> Result<Vec<u8>> {
         _ => value.as_str().and_then(|text| BASE64_STANDARD.decode(text).ok()),
     };
     bytes.ok_or_else(|| {
-        value.is_not(if source == Source::Input { "bytes in base64" } else { "one character for each byte" })
+        value.is_not(if dialect == JsonDialect::Input { "bytes in base64" } else { "one character for each byte" })
     })
 }

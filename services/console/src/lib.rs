@@ -32,7 +32,7 @@ use std::net::TcpListener;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use thalweg_decoder::{Failure, Job, Source};
+use thalweg_decoder::{Failure, Job, SchemaSource};
 use thalweg_model::config::{Config, HostPort};
 use thalweg_service::http::{HttpServer, OpenTo, SharedTls};
 use thalweg_service::schemas::Schemas;
@@ -66,7 +66,7 @@ struct Console {
 
 impl Console {
     /// Runs a job in a decoder.
-    async fn decode<J>(&self, job: J, bytes: Bytes, schemas: Vec<Source>) -> Result<J::Output, Failure>
+    async fn decode<J>(&self, job: J, bytes: Bytes, schemas: Vec<SchemaSource>) -> Result<J::Output, Failure>
     where
         J: Job<Output: Send> + Send + 'static,
     {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use thalweg_decoder::Source;
+use thalweg_decoder::SchemaSource;
 use thalweg_schema::wire::SchemaKey;
 use thalweg_service::Caller;
 use thalweg_service::schemas::{Answer, Refusal, Schemas};
@@ -23,7 +23,7 @@ impl Schemas for Registry {
         })
     }
 
-    fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<Source> {
+    fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<SchemaSource> {
         let path = match key {
             SchemaKey::Id(id) => format!("schemas/ids/{id}"),
             SchemaKey::Guid(guid) => format!("schemas/guids/{guid}"),

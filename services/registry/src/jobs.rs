@@ -3,7 +3,7 @@
 use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use thalweg_decoder::child::Handler;
-use thalweg_decoder::{Job, Serial, Shelf, Source};
+use thalweg_decoder::{Job, SchemaSource, Serial, Shelf};
 use thalweg_protocol::shorten;
 use thalweg_schema::limits::Steps;
 use thalweg_schema::wire::{Framed, SchemaKey};
@@ -24,7 +24,7 @@ pub const JOBS: &[Handler] = &[
 /// The text to store for a submitted schema.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Print {
-    pub(crate) source: Source,
+    pub(crate) source: SchemaSource,
     pub(crate) rigor: Rigor,
     pub(crate) normalizes: bool,
 }
@@ -36,7 +36,7 @@ impl Job for Print {
     fn run(self, _: &[u8], shelf: &Shelf) -> Self::Output {
         let mut schema = shelf.parse(&self.source, self.rigor)?;
         if self.normalizes {
-            schema = shelf.parse(&Source { text: schema.normalized()?.into(), ..self.source }, Rigor::Stored)?;
+            schema = shelf.parse(&SchemaSource { text: schema.normalized()?.into(), ..self.source }, Rigor::Stored)?;
         }
         Ok(schema.text().to_owned())
     }
@@ -61,7 +61,7 @@ impl Job for Reformat {
 /// Equal for texts that count as one version, such as those that another registry printed differently. In Avro, neither
 /// the order of properties counts nor whether a type is referenced or written out.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Fingerprint(pub(crate) Source);
+pub(crate) struct Fingerprint(pub(crate) SchemaSource);
 
 impl Job for Fingerprint {
     const NAME: &'static str = "fingerprint";
@@ -80,7 +80,7 @@ impl Job for Fingerprint {
 /// Finds the first earlier schema with which a submitted one is not compatible.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Compare {
-    pub(crate) submitted: Source,
+    pub(crate) submitted: SchemaSource,
     /// With their version numbers.
     pub(crate) earlier: Vec<(i32, Serial)>,
     pub(crate) policy: Policy,
@@ -121,7 +121,7 @@ impl Job for Compare {
 
 /// The names of a submitted schema's top-level fields.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct ListFields(pub(crate) Source);
+pub(crate) struct ListFields(pub(crate) SchemaSource);
 
 impl Job for ListFields {
     const NAME: &'static str = "list fields";
@@ -133,7 +133,7 @@ impl Job for ListFields {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct NameRecords(pub(crate) Source);
+pub(crate) struct NameRecords(pub(crate) SchemaSource);
 
 impl Job for NameRecords {
     const NAME: &'static str = "name records";

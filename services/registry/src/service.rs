@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use thalweg_decoder::Source;
+use thalweg_decoder::SchemaSource;
 use thalweg_messages::spared::SparedItem;
 use thalweg_protocol::ErrorCode;
 use thalweg_service::figures::RegistryFigures;
@@ -179,7 +179,7 @@ impl Service {
     }
 
     /// The schema that a request by id or GUID responds with.
-    pub(crate) async fn source(self: &Arc<Self>, asked: Asked) -> Result<Source> {
+    pub(crate) async fn source(self: &Arc<Self>, asked: Asked) -> Result<SchemaSource> {
         let asked = Arc::new(asked);
         self.read(&asked).await?;
         self.run(&asked, self.store.snapshot(), api::source).await

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use thalweg_decoder::Source;
+use thalweg_decoder::SchemaSource;
 
 use crate::error::{Error, Result};
 use crate::limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX};
@@ -13,10 +13,10 @@ use crate::model::{Definition, Deleted, Reference, State, Subject, Wanted};
 type Import = (Arc<str>, Arc<str>);
 
 /// `subject` is the one from which its references are seen.
-pub(crate) fn stored(state: &State, subject: &Subject, definition: &Definition) -> Result<Source> {
+pub(crate) fn stored(state: &State, subject: &Subject, definition: &Definition) -> Result<SchemaSource> {
     let Definition { serial, format, text, references, .. } = definition;
     let imports = imports(state, subject, references, Deleted::Included)?;
-    Ok(Source { serial: *serial, format: *format, text: Arc::clone(text), imports })
+    Ok(SchemaSource { serial: *serial, format: *format, text: Arc::clone(text), imports })
 }
 
 /// The referenced schemas, each after those that it refers to. A name is imported once, which also ends cycles.

@@ -9,7 +9,7 @@
 //! |---|---|---|
 //! | `lead` | the controller's leader | creates tables, takes cuts, chooses writers, and deletes dropped tables |
 //! | `writer` | one node for each table | brings the table to its target, keeps it in shape, and commits |
-//! | `source` | | decides which of a partition's batches lie between two cuts |
+//! | `cut_reader` | | decides which of a partition's batches lie between two cuts |
 //! | `content` | | one Iceberg table's files and dead rows, and its snapshots |
 //! | `iceberg` | | manifests and metadata |
 //! | `jobs` | decoders | all that reads or writes Parquet |
@@ -20,6 +20,7 @@
 //! **Invariant:** a file is never changed, and its name has the version that it was written for.
 
 mod content;
+mod cut_reader;
 mod error;
 mod folder;
 mod iceberg;
@@ -30,7 +31,6 @@ mod objections;
 mod service;
 mod settings;
 mod site;
-mod source;
 mod writer;
 
 pub use self::error::{Error, Result};

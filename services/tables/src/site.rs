@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use thalweg_decoder::{Failure, Job, Source};
+use thalweg_decoder::{Failure, Job, SchemaSource};
 use thalweg_model::metadata::Table;
 use thalweg_schema::wire::SchemaKey;
 use thalweg_service::cluster::Cluster;
@@ -28,13 +28,13 @@ pub trait Site: Clone + Deref<Target: Cluster> + 'static {
         &self,
         job: J,
         bytes: Bytes,
-        schemas: Vec<Source>,
+        schemas: Vec<SchemaSource>,
     ) -> Result<J::Output, Failure>;
 
     /// Whether the registry has a subject for the topic's values.
     async fn has_subject(&self, topic: &str) -> Result<bool>;
     /// `None` if the registry lacks it.
-    async fn schema(&self, topic: &str, key: SchemaKey) -> Result<Option<Source>>;
+    async fn schema(&self, topic: &str, key: SchemaKey) -> Result<Option<SchemaSource>>;
     /// Whether the console hides a field that the table has.
     fn has_masked_fields(&self, table: &Table) -> bool;
 }

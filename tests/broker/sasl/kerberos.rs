@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use thalweg_kerberos::{Client, Config, Contents, Credential, Name, Source, Tickets, wall_clock};
+use thalweg_kerberos::{Client, Config, Contents, Credential, Name, TicketSource, Tickets, wall_clock};
 use thalweg_protocol::messages::MetadataRequest;
 use thalweg_testkit::kerberos::{AES, FAR, HOME, Kdc, MODULE, SERVICE, SHA1, SHA2};
 use thalweg_testkit::{Broker, Need, Options, Program, eventually, have, operate, try_operate};
@@ -34,7 +34,7 @@ fn thalweg(kdc: &Kdc, address: &str, line: &str) -> Result<String, String> {
 fn ticket(kdc: &Kdc, principal: &str, keytab: &Path) -> Credential {
     let (principal, contents) = (Name::parse(principal, Some(HOME)).unwrap(), Contents::File(keytab.to_owned()));
     let config = Config::parse(&std::fs::read_to_string(kdc.config()).unwrap());
-    Tickets::new(Source::Keytab { principal, contents }, config).for_service("kafka", "localhost").unwrap()
+    Tickets::new(TicketSource::Keytab { principal, contents }, config).for_service("kafka", "localhost").unwrap()
 }
 
 /// A whole login on this connection. Returns the session's lifetime in milliseconds.
@@ -149,7 +149,7 @@ fn a_broker_needs_a_key_of_its_service_and_takes_large_tickets() {
         (0..4_000).map(|it| format!("extra_addresses = 127.0.{}.{}\n", it / 256, it % 256)).collect();
     std::fs::write(kdc.config(), format!("{config}[libdefaults]\nnoaddresses = false\n{addresses}")).unwrap();
     kdc.kinit("alice", &alice);
-    let tickets = Tickets::new(Source::Cache(Contents::File(kdc.path("cache"))), Config::parse(&config));
+    let tickets = Tickets::new(TicketSource::Cache(Contents::File(kdc.path("cache"))), Config::parse(&config));
     let large = tickets.for_service("kafka", "localhost").unwrap();
     assert!(Client::start(&large, wall_clock()).1.len() > 60_000);
     assert_eq!(present(&address, &large), Ok(0));

@@ -9,7 +9,7 @@ use crate::output::Output;
 
 /// The origin of an option's value, in rising precedence.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum OptionSource {
     #[default]
     Default,
     Environment,
@@ -17,10 +17,10 @@ pub enum Source {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Sources {
-    pub bootstrap: Source,
-    pub command_config: Source,
-    pub profile: Source,
+pub struct OptionSources {
+    pub bootstrap: OptionSource,
+    pub command_config: OptionSource,
+    pub profile: OptionSource,
 }
 
 /// Options that all commands accept.
@@ -44,7 +44,7 @@ pub struct Global {
     #[arg(long, global = true, value_name = "NAME", env = "THALWEG_PROFILE", value_parser = crate::profiles::parse_name)]
     pub profile: Option<String>,
     #[arg(skip)]
-    pub sources: Sources,
+    pub sources: OptionSources,
     /// Print JSON
     #[arg(long, global = true)]
     pub json: bool,

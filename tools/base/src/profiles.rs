@@ -5,7 +5,7 @@ use std::{env, fs, io};
 
 use crate::failure::Failure;
 use crate::files::{self, Pairs};
-use crate::global::{Global, Source};
+use crate::global::{Global, OptionSource};
 use crate::near::suggestion;
 
 pub const BOOTSTRAP: &str = "bootstrap.servers";
@@ -32,7 +32,7 @@ pub fn apply(global: &mut Global) -> Result<(), Failure> {
     let rival = sources.bootstrap.max(sources.command_config);
     let name = match &global.profile {
         Some(name) if sources.profile >= rival => name.clone(),
-        _ if rival > Source::Default => return Ok(()),
+        _ if rival > OptionSource::Default => return Ok(()),
         _ => match Profiles::find().ok().and_then(|profiles| profiles.current()) {
             Some(name) => name,
             None => return Ok(()),
@@ -40,10 +40,10 @@ pub fn apply(global: &mut Global) -> Result<(), Failure> {
     };
     let profiles = Profiles::find()?;
     let pairs = profiles.read(&name)?;
-    if let Some(bootstrap) = files::value_of(&pairs, BOOTSTRAP).filter(|_| sources.bootstrap < Source::Flag) {
+    if let Some(bootstrap) = files::value_of(&pairs, BOOTSTRAP).filter(|_| sources.bootstrap < OptionSource::Flag) {
         bootstrap.clone_into(&mut global.bootstrap);
     }
-    if sources.command_config < Source::Flag {
+    if sources.command_config < OptionSource::Flag {
         global.command_config = Some(profiles.path(&name));
     }
     Ok(())

@@ -29,7 +29,7 @@ use anyhow::Result;
 use super::launch::Setup;
 use super::schedule::{Measurement, flag_value};
 use super::session::{Bench, Session};
-use super::systems::{Kind, Source, System};
+use super::systems::{Kind, System, SystemOrigin};
 
 /// The phases, in running order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
@@ -121,8 +121,8 @@ impl Measurement for Phase {
                 | Self::Recovery
         );
         match &system.source {
-            Source::Address { pid, .. } => !needs_start && (pid.is_some() || self != Self::Sessions),
-            Source::Start(kind) => *kind != Kind::KafkaDurable || !same_as_kafka,
+            SystemOrigin::Address { pid, .. } => !needs_start && (pid.is_some() || self != Self::Sessions),
+            SystemOrigin::Start(kind) => *kind != Kind::KafkaDurable || !same_as_kafka,
         }
     }
 

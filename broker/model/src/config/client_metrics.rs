@@ -6,7 +6,7 @@ use thalweg_protocol::Quoted;
 
 use super::alter::{self, AlterError, Alteration, Change, Of};
 use super::describe::{self, Described, DescribedSynonym, Wanted};
-use super::layers::{Overrides, Source};
+use super::layers::{ConfigSource, Overrides};
 use super::schema::Check::Any;
 use super::schema::DefaultValue::Is;
 use super::schema::Use::Used;
@@ -163,7 +163,7 @@ fn illegal_pattern(text: &str) -> AlterError {
 pub fn describe(settings: &Overrides, wanted: Wanted<'_>) -> Vec<Described> {
     let entries = KEYS.iter().filter(|key| wanted.wants(key.name)).map(|key| {
         let own = settings.get(key.name);
-        let source = if own.is_some() { Source::DynamicClientMetrics } else { Source::Default };
+        let source = if own.is_some() { ConfigSource::DynamicClientMetrics } else { ConfigSource::Default };
         let value = own.map(String::as_str).or(key.default.text()).map(|text| describe::canonical(key, text));
         let synonym = own.map(|own| DescribedSynonym { name: key.name.to_owned(), value: Some(own.clone()), source });
         let synonyms = synonym.into_iter().collect();
@@ -244,9 +244,9 @@ mod tests {
         assert_eq!(
             shown,
             [
-                ("interval.ms", Some("1000"), Source::DynamicClientMetrics),
-                ("match", Some(""), Source::Default),
-                ("metrics", Some(""), Source::Default),
+                ("interval.ms", Some("1000"), ConfigSource::DynamicClientMetrics),
+                ("match", Some(""), ConfigSource::Default),
+                ("metrics", Some(""), ConfigSource::Default),
             ]
         );
     }

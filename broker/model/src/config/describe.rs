@@ -6,7 +6,7 @@ use thalweg_messages::topics::{RETENTION_PAUSED, is_mark};
 use thalweg_protocol::redact::redact_urls;
 
 use super::broker::Config;
-use super::layers::{BrokerLayers, Overrides, Source};
+use super::layers::{BrokerLayers, ConfigSource, Overrides};
 use super::schema::{ConfigKey, UpdateMode, ValueKind};
 use super::{scope, tables};
 
@@ -36,7 +36,7 @@ pub struct Described {
     pub name: String,
     /// `None` for null values and secrets.
     pub value: Option<String>,
-    pub source: Source,
+    pub source: ConfigSource,
     pub read_only: bool,
     pub sensitive: bool,
     /// `DescribeConfigsResponse.ConfigType`.
@@ -52,7 +52,7 @@ pub struct DescribedSynonym {
     pub name: String,
     /// `None` for secrets.
     pub value: Option<String>,
-    pub source: Source,
+    pub source: ConfigSource,
 }
 
 /// The settings of a topic with `overrides`, sorted by name.
@@ -82,7 +82,7 @@ fn topic_entry(key: &'static ConfigKey, overrides: &Overrides, layers: &BrokerLa
     // further link copies only those.
     if own.is_some() && key.name != RETENTION_PAUSED {
         let name = key.name.to_owned();
-        synonyms.push(DescribedSynonym { name, value: value.clone(), source: Source::DynamicTopic });
+        synonyms.push(DescribedSynonym { name, value: value.clone(), source: ConfigSource::DynamicTopic });
     }
     let names: Vec<&'static str> = chain.iter().map(|synonym| synonym.name).collect();
     synonyms.extend(layers.all(&names).into_iter().map(|place| synonym(key, place)));
@@ -97,7 +97,7 @@ pub fn group(overrides: &Overrides, layers: &BrokerLayers, wanted: Wanted<'_>) -
 
 fn group_entry(key: &'static ConfigKey, overrides: &Overrides, layers: &BrokerLayers, wanted: Wanted<'_>) -> Described {
     let of_broker: Vec<&'static str> = tables::group_synonyms(key.name).default.into_iter().collect();
-    let own = overrides.get(key.name).map(|text| (key.name, text.as_str(), Source::DynamicGroup));
+    let own = overrides.get(key.name).map(|text| (key.name, text.as_str(), ConfigSource::DynamicGroup));
     let places: Vec<_> = own.into_iter().chain(layers.all(&of_broker)).collect();
     let value = places.first().map(|(_, text, _)| *text).or(key.default.text()).map(|text| canonical(key, text));
     let synonyms = places.into_iter().map(|place| synonym(key, place)).collect();
@@ -165,7 +165,7 @@ pub fn broker_default(layers: &BrokerLayers, wanted: Wanted<'_>) -> Vec<Describe
     let set = layers.dynamic_default.iter().filter(|(name, _)| wanted.wants(name));
     let entries = set.filter_map(|(name, text)| {
         let key = layers.table.key(name)?;
-        let place = (key.name, text.as_str(), Source::DynamicDefaultBroker);
+        let place = (key.name, text.as_str(), ConfigSource::DynamicDefaultBroker);
         Some(entry(key, Some(canonical(key, text)), false, vec![synonym(key, place)], wanted))
     });
     sorted(entries.collect())
@@ -176,7 +176,7 @@ pub fn loggers(levels: &BTreeMap<String, String>, wanted: Wanted<'_>) -> Vec<Des
     let entry = |(name, level): (&String, &String)| Described {
         name: name.clone(),
         value: Some(level.clone()),
-        source: Source::DynamicBrokerLogger,
+        source: ConfigSource::DynamicBrokerLogger,
         read_only: false,
         sensitive: false,
         config_type: ValueKind::String.wire_id(),
@@ -186,7 +186,7 @@ pub fn loggers(levels: &BTreeMap<String, String>, wanted: Wanted<'_>) -> Vec<Des
     levels.iter().filter(|(name, _)| wanted.wants(name)).map(entry).collect()
 }
 
-fn synonym(key: &ConfigKey, (name, text, source): (&'static str, &str, Source)) -> DescribedSynonym {
+fn synonym(key: &ConfigKey, (name, text, source): (&'static str, &str, ConfigSource)) -> DescribedSynonym {
     DescribedSynonym { name: name.to_owned(), value: without_secrets(key, text.to_owned()), source }
 }
 
@@ -209,7 +209,7 @@ pub(super) fn entry(
     Described {
         name: key.name.to_owned(),
         value: value.and_then(|value| without_secrets(key, value)),
-        source: synonyms.first().map_or(Source::Default, |first| first.source),
+        source: synonyms.first().map_or(ConfigSource::Default, |first| first.source),
         read_only,
         sensitive: key.is_sensitive(),
         config_type: key.kind.wire_id(),

@@ -13,7 +13,7 @@ pub type Overrides = BTreeMap<String, String>;
 /// The source of a value, numbered as in DescribeConfigs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(i8)]
-pub enum Source {
+pub enum ConfigSource {
     /// Set on the topic.
     DynamicTopic = 1,
     /// Set for this broker at run time.
@@ -47,28 +47,28 @@ pub struct BrokerLayers {
 
 impl BrokerLayers {
     /// The layers in order of precedence.
-    fn set(&self) -> [(Source, &Overrides); 3] {
+    fn set(&self) -> [(ConfigSource, &Overrides); 3] {
         [
-            (Source::DynamicBroker, &*self.dynamic_broker),
-            (Source::DynamicDefaultBroker, &*self.dynamic_default),
-            (Source::StaticBroker, &*self.fixed),
+            (ConfigSource::DynamicBroker, &*self.dynamic_broker),
+            (ConfigSource::DynamicDefaultBroker, &*self.dynamic_default),
+            (ConfigSource::StaticBroker, &*self.fixed),
         ]
     }
 
     /// Every layer that has one of `names`, in Kafka's order: by layer, and within a layer in the order of `names`.
-    pub fn all<'a>(&'a self, names: &[&'static str]) -> Vec<(&'static str, &'a str, Source)> {
+    pub fn all<'a>(&'a self, names: &[&'static str]) -> Vec<(&'static str, &'a str, ConfigSource)> {
         let mut found = Vec::new();
         for (source, layer) in self.set() {
             found.extend(names.iter().filter_map(|name| Some((*name, layer.get(*name)?.as_str(), source))));
         }
-        let default = |name: &&'static str| Some((*name, self.table.key(name)?.default.text()?, Source::Default));
+        let default = |name: &&'static str| Some((*name, self.table.key(name)?.default.text()?, ConfigSource::Default));
         found.extend(names.iter().filter_map(default));
         found
     }
 
     /// The effective values of all per-listener keys that are set.
-    pub(super) fn of_listeners(&self) -> Vec<(&str, &str, Source)> {
-        let mut found: BTreeMap<&str, (&str, Source)> = BTreeMap::new();
+    pub(super) fn of_listeners(&self) -> Vec<(&str, &str, ConfigSource)> {
+        let mut found: BTreeMap<&str, (&str, ConfigSource)> = BTreeMap::new();
         for (source, layer) in self.set() {
             for (name, text) in layer.iter().filter(|(name, _)| name.starts_with("listener.name.")) {
                 found.entry(name).or_insert((text, source));

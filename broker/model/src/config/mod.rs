@@ -37,7 +37,7 @@ pub mod transactions;
 pub mod value;
 
 pub use broker::{Config, ReplicationFactor};
-pub use layers::{BrokerLayers, Overrides, Source};
+pub use layers::{BrokerLayers, ConfigSource, Overrides};
 pub use listeners::{HostPort, Listener, invalid};
 pub use load::{ConfigError, Environment, Ignored, Loaded, Mistake, ShellSyntax, Warning, ignored_dynamic, properties};
 pub use machine::Machine;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use thalweg_coordinator::share::dead_letters::{Copies, Letters, Queue, Refusal, Round, Rules, Source};
+use thalweg_coordinator::share::dead_letters::{Copies, LetterOrigin, Letters, Queue, Refusal, Round, Rules};
 use thalweg_coordinator::share::topic_text;
 use thalweg_messages::dead_letters::QUEUE_SETTING;
 use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL};
@@ -111,10 +111,10 @@ impl Core {
         }
     }
 
-    fn source_of(&self, hosted: &Hosted) -> Source {
+    fn source_of(&self, hosted: &Hosted) -> LetterOrigin {
         let key = &hosted.key;
         let name = self.image().topic_by_id(key.topic).map(|topic| topic.name.to_string());
-        Source {
+        LetterOrigin {
             topic: name.unwrap_or_else(|| topic_text(key.topic)),
             partition: key.partition,
             group: key.group.to_string(),

@@ -10,10 +10,10 @@ pub(crate) mod recorder;
 #[cfg(test)]
 mod reference;
 mod requests;
+pub(crate) mod sample_channel;
 pub(crate) mod samples;
 pub(crate) mod schema;
 pub(crate) mod series;
-pub(crate) mod source;
 mod stages;
 mod table;
 mod throttled;

@@ -6,25 +6,25 @@ use thalweg_model::config::Config;
 use thalweg_model::config::monitoring::Detail;
 
 use super::Series;
-use super::source::Source;
+use super::sample_channel::SampleChannel;
 
 /// The cores' latest samples.
 pub(crate) struct Samples {
-    pub(crate) by_core: Vec<Sources>,
+    pub(crate) by_core: Vec<SampleChannels>,
     pub(crate) scraping: Arc<futures::lock::Mutex<()>>,
 }
 
 impl Samples {
     pub(crate) fn new(cores: usize) -> Self {
-        Self { by_core: (0..cores).map(|_| Sources::default()).collect(), scraping: Arc::default() }
+        Self { by_core: (0..cores).map(|_| SampleChannels::default()).collect(), scraping: Arc::default() }
     }
 }
 
 /// The samples of one core.
 #[derive(Default)]
-pub(crate) struct Sources {
-    pub(crate) core: Source<CoreSample>,
-    pub(crate) groups: Source<Box<dyn Sample>>,
+pub(crate) struct SampleChannels {
+    pub(crate) core: SampleChannel<CoreSample>,
+    pub(crate) groups: SampleChannel<Box<dyn Sample>>,
 }
 
 pub(crate) struct CoreSample {

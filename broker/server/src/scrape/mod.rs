@@ -21,10 +21,10 @@ use thalweg_reactor::unblock;
 use self::groups::GroupsSample;
 pub(crate) use self::lag::backlogs_here;
 use crate::cores::{Core, Shared};
-use crate::metrics::samples::{CoreSample, Sample, Sources};
+use crate::metrics::sample_channel::Taken;
+use crate::metrics::samples::{CoreSample, Sample, SampleChannels};
 use crate::metrics::schema::PREFIX;
 use crate::metrics::series::Label;
-use crate::metrics::source::Taken;
 use crate::metrics::{Metric, Series};
 
 /// After this time a core counts as unresponsive.
@@ -56,10 +56,10 @@ impl Query {
 
 /// Takes samples when a scrape requests them.
 pub(crate) async fn run_samples(core: Core) {
-    let Some(sources) = core.shared.samples.by_core.get(core.id.0) else { return };
+    let Some(channels) = core.shared.samples.by_core.get(core.id.0) else { return };
     futures::join!(
-        sources.core.serve(async || per_core::take(&core).await),
-        sources.groups.serve(async || Box::new(GroupsSample::take(&core).await) as Box<dyn Sample>),
+        channels.core.serve(async || per_core::take(&core).await),
+        channels.groups.serve(async || Box::new(GroupsSample::take(&core).await) as Box<dyn Sample>),
     );
 }
 
@@ -79,9 +79,9 @@ pub(crate) async fn scrape(shared: Arc<Shared>, query: Query) -> String {
 }
 
 fn gather(shared: &Shared, query: &Query, asked: Instant) -> Series {
-    let sources = &shared.samples.by_core;
-    sources.iter().for_each(|of| of.core.request(asked));
-    let cores: Vec<_> = sources.iter().map(|of| of.core.wait(asked, asked + CORE_WAIT_MAX)).collect();
+    let channels = &shared.samples.by_core;
+    channels.iter().for_each(|of| of.core.request(asked));
+    let cores: Vec<_> = channels.iter().map(|of| of.core.wait(asked, asked + CORE_WAIT_MAX)).collect();
     let newest = cores.iter().flatten().max_by_key(|taken| taken.at);
     let config = newest.map_or(&shared.config, |taken| &taken.sample.config);
     let detail = query.detail.unwrap_or(config.monitoring.detail);
@@ -93,7 +93,7 @@ fn gather(shared: &Shared, query: &Query, asked: Instant) -> Series {
     // A tool that asks for the lag by name computes rates from it, so it gets a fresh measurement.
     let names_lag = !query.prefixes.is_empty() && query.wants(Metric::group_lag_records, detail);
     let lag_since = asked.checked_sub(config.monitoring.lag_interval).filter(|_| !names_lag).unwrap_or(asked);
-    report_groups(&mut series, sources, lag_since, detail);
+    report_groups(&mut series, channels, lag_since, detail);
     shared.metrics.clients.review(config.monitoring.clients_max);
     shared.metrics.report(&mut series);
     cluster::report(&mut series, &shared.figures);
@@ -119,10 +119,10 @@ fn report_core(series: &mut Series, core: &[Label], taken: Option<&Taken<CoreSam
     }
 }
 
-fn report_groups(series: &mut Series, sources: &[Sources], since: Instant, detail: Detail) {
-    sources.iter().for_each(|of| of.groups.request(since));
+fn report_groups(series: &mut Series, channels: &[SampleChannels], since: Instant, detail: Detail) {
+    channels.iter().for_each(|of| of.groups.request(since));
     let deadline = Instant::now() + GROUPS_WAIT_MAX;
-    for taken in sources.iter().filter_map(|of| of.groups.wait(since, deadline)) {
+    for taken in channels.iter().filter_map(|of| of.groups.wait(since, deadline)) {
         if taken.at + GROUPS_OVERDUE_MAX >= since {
             taken.sample.report(series, detail);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use thalweg_host::{Backend, Encryption};
-use thalweg_model::config::{Config, Source, describe};
+use thalweg_model::config::{Config, ConfigSource, describe};
 use thalweg_model::state_memory::{Kind, StateMemory};
 
 use crate::cores::Shared;
@@ -106,9 +106,9 @@ fn report_state_memory(series: &mut Series, memory: &StateMemory) {
 fn report_settings(series: &mut Series, config: &Config) {
     for setting in describe::broker(config, describe::Wanted::default()) {
         let source = match setting.source {
-            Source::StaticBroker => "file",
-            Source::DynamicBroker => "broker",
-            Source::DynamicDefaultBroker => "cluster",
+            ConfigSource::StaticBroker => "file",
+            ConfigSource::DynamicBroker => "broker",
+            ConfigSource::DynamicDefaultBroker => "cluster",
             _ => continue,
         };
         // The listener has no authentication, and a URL may hold credentials.

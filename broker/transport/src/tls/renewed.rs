@@ -26,7 +26,7 @@ pub(super) struct Renewed<T> {
 
 /// The current configuration and its inputs.
 struct Made<T> {
-    from: Source,
+    from: TlsInputs,
     tls: Arc<T>,
     /// The last error, kept so that it is logged only once.
     refused: Option<TlsError>,
@@ -34,7 +34,7 @@ struct Made<T> {
 
 /// All inputs of a configuration, compared to detect changes.
 #[derive(Clone, PartialEq)]
-struct Source {
+struct TlsInputs {
     settings: TlsSettings,
     files: Vec<Option<FileState>>,
 }
@@ -52,7 +52,7 @@ impl<T> Renewed<T> {
         protocol: SecurityProtocol,
         make: impl Fn(&TlsSettings) -> Result<T, TlsError> + Send + Sync + 'static,
     ) -> Result<Self, TlsError> {
-        let from = Source::read(layers, listener, protocol)?;
+        let from = TlsInputs::read(layers, listener, protocol)?;
         let tls = Arc::new(make(&from.settings)?);
         let current = RwLock::new(Made { from, tls, refused: None });
         Ok(Self { listener: listener.to_owned(), protocol, make: Box::new(make), current, renewing: Mutex::default() })
@@ -66,7 +66,7 @@ impl<T> Renewed<T> {
     /// Reloads changed settings and files. Blocks. An error is logged and leaves the configuration unchanged.
     pub(super) fn renew(&self, layers: &BrokerLayers) {
         let _renewing = self.renewing.lock().unwrap_or_else(PoisonError::into_inner);
-        let renewed = Source::read(layers, &self.listener, self.protocol).and_then(|from| {
+        let renewed = TlsInputs::read(layers, &self.listener, self.protocol).and_then(|from| {
             let is_same = self.current.read().unwrap_or_else(PoisonError::into_inner).from == from;
             if is_same { Ok(()) } else { self.replace(from) }
         });
@@ -82,12 +82,12 @@ impl<T> Renewed<T> {
     pub(super) fn reload(&self) {
         let _renewing = self.renewing.lock().unwrap_or_else(PoisonError::into_inner);
         let settings = self.current.read().unwrap_or_else(PoisonError::into_inner).from.settings.clone();
-        if let Err(error) = self.replace(Source::of(settings)) {
+        if let Err(error) = self.replace(TlsInputs::of(settings)) {
             report(&error);
         }
     }
 
-    fn replace(&self, from: Source) -> Result<(), TlsError> {
+    fn replace(&self, from: TlsInputs) -> Result<(), TlsError> {
         let tls = Arc::new((self.make)(&from.settings)?);
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Made { from, tls, refused: None };
         tracing::info!(target: LOGGER, listener = self.listener, "new connections get the new TLS settings");
@@ -99,7 +99,7 @@ fn report(error: &TlsError) {
     tracing::error!(target: LOGGER, "new connections keep the previous TLS settings: {error}");
 }
 
-impl Source {
+impl TlsInputs {
     fn read(layers: &BrokerLayers, listener: &str, protocol: SecurityProtocol) -> Result<Self, TlsError> {
         TlsSettings::of_listener(layers, listener, protocol).map(Self::of)
     }

@@ -59,7 +59,7 @@ impl Credential {
 
 /// The origin of a client's first ticket. A file is read again whenever a ticket is needed from it.
 #[derive(Clone, PartialEq, Eq)]
-pub enum Source {
+pub enum TicketSource {
     Keytab { principal: Name, contents: Contents },
     Cache(Contents),
 }
@@ -81,7 +81,7 @@ impl Contents {
 
 /// One client's tickets, for all its connections.
 pub struct Tickets {
-    source: Source,
+    source: TicketSource,
     config: Config,
     /// By the requested service. The lock is held during a request, so many connections cause only one.
     kept: Mutex<HashMap<Name, Credential>>,
@@ -96,15 +96,15 @@ impl PartialEq for Tickets {
 impl Eq for Tickets {}
 
 impl Tickets {
-    pub fn new(source: Source, config: Config) -> Self {
+    pub fn new(source: TicketSource, config: Config) -> Self {
         Self { source, config, kept: Mutex::default() }
     }
 
     /// The client's principal. It fails if the source could give no ticket. Blocks, but asks no KDC.
     pub fn principal(&self) -> Result<Name> {
         match &self.source {
-            Source::Cache(contents) => Ok(TicketCache::parse(&contents.read()?)?.principal),
-            Source::Keytab { principal, contents } => {
+            TicketSource::Cache(contents) => Ok(TicketCache::parse(&contents.read()?)?.principal),
+            TicketSource::Keytab { principal, contents } => {
                 let has_key = Keytab::parse(&contents.read()?)?.keys_of(principal).next().is_some();
                 if has_key { Ok(principal.clone()) } else { Err(Error::NoKey(principal.to_string())) }
             }
@@ -140,13 +140,13 @@ impl Tickets {
     /// The ticket for the ticket-granting service of the client's realm.
     fn first_ticket(&self, kept: &mut HashMap<Name, Credential>) -> Result<Credential> {
         match &self.source {
-            Source::Cache(contents) => {
+            TicketSource::Cache(contents) => {
                 let TicketCache { principal, credentials } = TicketCache::parse(&contents.read()?)?;
                 let granting = Name::granting(&principal.realm, &principal.realm);
                 let valid = credentials.into_iter().filter(|it| it.service == granting && it.ends > wall_clock());
                 valid.max_by_key(|credential| credential.ends).ok_or(Error::NoTicket(principal))
             }
-            Source::Keytab { principal, contents } => {
+            TicketSource::Keytab { principal, contents } => {
                 let granting = Name::granting(&principal.realm, &principal.realm);
                 if let Some(credential) = kept.get(&granting) {
                     return Ok(credential.clone());

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
-use thalweg_decoder::{Serial, Source};
+use thalweg_decoder::{SchemaSource, Serial};
 use thalweg_schema::wire::{SchemaKey, Side, is_key_subject};
 use thalweg_service::Caller;
 use thalweg_service::schemas::{Refusal, Schemas};
@@ -37,7 +37,7 @@ pub(super) struct Catalog {
     /// The answer for all further ids of one origin.
     closed: HashMap<IdOrigin, Found>,
     #[serde(skip)]
-    pub(super) sources: Vec<Source>,
+    pub(super) sources: Vec<SchemaSource>,
 }
 
 impl Catalog {
@@ -67,7 +67,7 @@ impl Catalog {
         }
     }
 
-    pub(super) fn add(&mut self, wanted: Wanted, source: Source) {
+    pub(super) fn add(&mut self, wanted: Wanted, source: SchemaSource) {
         self.found.insert(wanted, Found::Schema(source.serial));
         self.sources.push(source);
         if self.sources.len() >= SCHEMAS_MAX {
@@ -86,7 +86,12 @@ impl Catalog {
     }
 }
 
-async fn find(registry: &dyn Schemas, caller: &Caller, topic: &str, wanted: Wanted) -> Result<Option<Source>, Refusal> {
+async fn find(
+    registry: &dyn Schemas,
+    caller: &Caller,
+    topic: &str,
+    wanted: Wanted,
+) -> Result<Option<SchemaSource>, Refusal> {
     let (origin, key) = wanted;
     let subject = format!("{topic}-{}", origin.side);
     let source = registry.schema(caller.clone(), key, &subject).await?;

@@ -12,9 +12,9 @@ use super::lens::{Fate, Seen};
 use super::query::Query;
 use super::record;
 use super::sift::View;
-use super::source::Source;
 use super::sweep::Sweep;
 use super::target::Target;
+use super::topic_reader::TopicReader;
 use super::write::{Writer, back, take_transfer, write_one};
 use crate::http::Reply;
 use crate::limits::COPIED_BYTES_MAX;
@@ -114,7 +114,7 @@ pub(crate) async fn copy(visit: &Visit) -> Result<Reply> {
         let command = query.command(name).pipe(target.command(produce, expired));
         let apply = async move {
             let _place = place;
-            let sweep = Sweep::within(Source::open(visit, name, &query).await?, ranges, Stored)?;
+            let sweep = Sweep::within(TopicReader::open(visit, name, &query).await?, ranges, Stored)?;
             let mut writer = Writer::new(visit, target_name);
             write_all(sweep, &trial, &mut writer).await.map_err(|problem| writer.interrupted(problem))?;
             let rest = if writer.written < records { " The others were deleted meanwhile." } else { "" };
@@ -141,11 +141,11 @@ pub(crate) async fn copy(visit: &Visit) -> Result<Reply> {
 /// Reads the range once, so that a copy that is too large, or that the target would refuse, fails before it writes.
 async fn try_copy(visit: &Visit, topic: &str, query: &Query, trial: Trial) -> Result<Counted> {
     let began = Instant::now();
-    let source = Source::open(visit, topic, query).await?;
-    if source.has_masks() {
+    let reader = TopicReader::open(visit, topic, query).await?;
+    if reader.has_masks() {
         return Err(Problem::forbidden(MASKED));
     }
-    let mut sweep = Sweep::new(source, query.start, trial).await?;
+    let mut sweep = Sweep::new(reader, query.start, trial).await?;
     visit.review.hold(sweep.unread.iter_mut().map(|range| &mut range.end).collect());
 
     let mut counted = Counted { ranges: sweep.unread.clone(), ..Counted::default() };

@@ -12,9 +12,9 @@ use thalweg_text::json_line::{self, Header, Payload};
 use super::lens::{Decoding, Fate, Part, Seen};
 use super::query::{Appearance, Query};
 use super::sift::View;
-use super::source::Source;
 use super::sweep::Sweep;
 use super::table;
+use super::topic_reader::TopicReader;
 use crate::http::Reply;
 use crate::limits::DECODED_ROOM;
 use crate::problem::{Problem, Result};
@@ -31,8 +31,8 @@ pub(crate) async fn download(visit: &Visit) -> Result<Reply> {
     if !is_exact && query.appearance != Appearance::Protobuf {
         query.appearance = Appearance::Decoded;
     }
-    let source = Source::open(visit, &topic, &query).await?;
-    if is_exact && source.has_masks() {
+    let reader = TopicReader::open(visit, &topic, &query).await?;
+    if is_exact && reader.has_masks() {
         return Err(Problem::forbidden("Some fields of this topic are masked, so it can only be downloaded decoded."));
     }
     let is_csv = kind == "csv";
@@ -41,7 +41,7 @@ pub(crate) async fn download(visit: &Visit) -> Result<Reply> {
         "csv" => Lines::Csv,
         _ => Lines::Decoded,
     };
-    let sweep = Sweep::new(source, query.start, view).await?;
+    let sweep = Sweep::new(reader, query.start, view).await?;
     let chunks = futures::stream::try_unfold((sweep, place), async |(mut sweep, place)| {
         let lines = sweep.next().await.map_err(|problem| io::Error::other(problem.message))?;
         Ok(lines.map(|lines| (Bytes::from(lines.concat()), (sweep, place))))

@@ -1,7 +1,7 @@
 //! Encoding typed keys and values with a registered schema, in a decoder.
 
 use serde::{Deserialize, Serialize};
-use thalweg_decoder::{Job, Serial, Shelf, Source};
+use thalweg_decoder::{Job, SchemaSource, Serial, Shelf};
 use thalweg_schema::wire::{SchemaKey, Side};
 use thalweg_text::files::{Flaw, Record};
 
@@ -25,7 +25,7 @@ pub(super) struct Encoder {
 pub(super) struct Encoders {
     pub(super) all: Vec<Encoder>,
     #[serde(skip)]
-    pub(super) sources: Vec<Source>,
+    pub(super) sources: Vec<SchemaSource>,
 }
 
 /// The form's field that names a schema.

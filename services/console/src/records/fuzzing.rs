@@ -1,6 +1,6 @@
 //! The entry points of the fuzz targets `masks` and `forms`.
 
-use thalweg_decoder::{Job as _, Serial, Shelf, Source};
+use thalweg_decoder::{Job as _, SchemaSource, Serial, Shelf};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchBuilder, BatchView, RecordRefs};
 use thalweg_schema::Format;
@@ -111,7 +111,8 @@ pub fn forms(data: &[u8]) {
         (Rows { columns }.make(record), search.map(|search| search.filter().matches(record)))
     });
 
-    let source = Source { serial: Serial::next(), format: Format::Avro, text: SCHEMA.into(), imports: Vec::new() };
+    let source =
+        SchemaSource { serial: Serial::next(), format: Format::Avro, text: SCHEMA.into(), imports: Vec::new() };
     let mut shelf = Shelf::default();
     shelf.add(&source);
     let encoder = |name: &str| Encoder {

@@ -19,9 +19,9 @@ use super::masks::Masks;
 use super::query::{Query, Start};
 use super::search::Search;
 use super::sift::View;
-use super::source::Source;
 use super::sweep::Sweep;
 use super::target::Target;
+use super::topic_reader::TopicReader;
 use super::write::{Writer, take_transfer};
 use crate::http::Reply;
 use crate::pages::{groups, topics};
@@ -101,9 +101,9 @@ fn size_bytes(record: &Record) -> u64 {
 /// The oldest letter first, one partition after the other.
 async fn open(visit: &Visit, queue: &Queue, params: &Params, with_records: bool) -> Result<Sweep<Letters>> {
     let search = params.get("filter").map(|text| Search::new(text, visit.review.now_ms())).transpose()?;
-    let source = Source::open(visit, &queue.topic.name, &Query::parse(&Params::default(), 0)?).await?;
+    let reader = TopicReader::open(visit, &queue.topic.name, &Query::parse(&Params::default(), 0)?).await?;
     let view = Letters { group: visit.name().to_owned(), search, with_records, filter: OnceLock::new() };
-    Sweep::new(source, Start::Oldest, view).await
+    Sweep::new(reader, Start::Oldest, view).await
 }
 
 fn back(group: &str) -> Link {

@@ -15,7 +15,7 @@ use super::merge::{self, Bounds, Step};
 use super::query::{self, Query, Start};
 use super::row::{Row, Rows};
 use super::search::Search;
-use super::source::Source;
+use super::topic_reader::TopicReader;
 use crate::http::Reply;
 use crate::limits::PAGE_ROWS;
 use crate::pages::topics;
@@ -128,9 +128,9 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
 
     let damaged = || Problem::invalid("The position in this address is damaged.");
     let positions = visit.query.get("cursor").map(|text| cursor::decode(text).ok_or_else(damaged)).transpose()?;
-    let source = Source::open(visit, topic, &query).await?;
-    let whole = start.ranges(&source).await?;
-    let id = source.topic.id.simple().to_string();
+    let reader = TopicReader::open(visit, topic, &query).await?;
+    let whole = start.ranges(&reader).await?;
+    let id = reader.topic.id.simple().to_string();
     let is_replaced = visit.query.get("id").is_some_and(|earlier| earlier != id);
     let was_replaced = is_replaced || visit.query.get("replaced").is_some();
     // The positions belong to the deleted topic.
@@ -150,10 +150,10 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
         bytes: if start == Start::Live { LIVE_BYTES_MAX } else { STEP_BYTES_MAX },
         may_reorder: positions.is_some() || start == Start::Live,
     };
-    let fetch = source.viewing(&view);
-    let step = merge::step(&fetch, &source.extents, ranges, start.is_backward(), bounds).await;
+    let fetch = reader.viewing(&view);
+    let step = merge::step(&fetch, &reader.extents, ranges, start.is_backward(), bounds).await;
     let has_failed = |slot: usize| {
-        source.extents.get(slot).is_some_and(|it| step.failures.iter().any(|(failed, _)| *failed == it.partition))
+        reader.extents.get(slot).is_some_and(|it| step.failures.iter().any(|(failed, _)| *failed == it.partition))
     };
     let next = step.unread.iter().zip(&whole).enumerate().map(|(slot, (unread, whole))| match start {
         _ if has_failed(slot) && (whole.is_empty() || start == Start::Live) => position(slot),
@@ -170,7 +170,7 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
         list.empty = ("Nothing yet", "Records appear here as they arrive.");
     }
     list.next = (list.state != "finished").then_some(next);
-    let masks = source.has_masks().then(|| Notice::new(Tone::Plain, "Some fields of this topic are masked."));
+    let masks = reader.has_masks().then(|| Notice::new(Tone::Plain, "Some fields of this topic are masked."));
     let replacement = was_replaced.then(|| {
         Notice::new(Tone::Warn, "The topic was deleted and created again.")
             .says("The list goes on with the new topic, from its start if it can keep up. Its earlier rows are of the old one.")

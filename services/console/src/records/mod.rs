@@ -27,10 +27,10 @@ mod record;
 mod row;
 mod search;
 mod sift;
-mod source;
 mod sweep;
 mod table;
 mod target;
+mod topic_reader;
 mod upload;
 mod write;
 

@@ -9,7 +9,7 @@ use thalweg_client::offsets::Moment;
 use thalweg_text::time::format_ms;
 
 use super::search::Search;
-use super::source::{Extent, Source};
+use super::topic_reader::{Extent, TopicReader};
 use crate::params::Params;
 use crate::problem::{Problem, Result};
 use crate::ui::Command;
@@ -93,11 +93,11 @@ impl Start {
         matches!(self, Self::Newest | Self::Live)
     }
 
-    /// The offsets to read in each of the source's partitions.
-    pub(super) async fn ranges(self, source: &Source) -> Result<Vec<Range<i64>>> {
+    /// The offsets to read in each of the reader's partitions.
+    pub(super) async fn ranges(self, reader: &TopicReader) -> Result<Vec<Range<i64>>> {
         let times = match self {
             Self::Time(unix_ms) => Some(
-                source.client.clone().offsets(&source.topic, Moment::Time { unix_ms, read_committed: false }).await?,
+                reader.client.clone().offsets(&reader.topic, Moment::Time { unix_ms, read_committed: false }).await?,
             ),
             _ => None,
         };
@@ -113,6 +113,6 @@ impl Start {
                 _ => *start..*end,
             })
         };
-        source.extents.iter().map(range).collect()
+        reader.extents.iter().map(range).collect()
     }
 }

@@ -13,8 +13,8 @@ use super::copy::Stored;
 use super::lens::{Decoding, Fate, Part, Seen, as_protobuf, as_text};
 use super::query::{Appearance, Query};
 use super::sift::View;
-use super::source::Source;
 use super::sweep::Sweep;
+use super::topic_reader::TopicReader;
 use crate::http::Reply;
 use crate::limits::CODE_BYTES_MAX;
 use crate::pages::{teams, topics};
@@ -72,9 +72,9 @@ pub(super) async fn read<V: View>(visit: &Visit, view: V) -> Result<(i32, i64, V
     let (partition, offset) =
         (place.number::<i32>("partition")?.unwrap_or(-1), place.number::<i64>("offset")?.unwrap_or(-1));
     let query = Query::parse(&place, crate::now_ms())?;
-    let source = Source::open(visit, topic, &query).await?;
-    let ranges = source.extents.iter().map(|it| offset.max(it.start)..offset.saturating_add(1).min(it.end)).collect();
-    let found = Sweep::within(source, ranges, view)?.next().await?.and_then(|mut found| found.pop());
+    let reader = TopicReader::open(visit, topic, &query).await?;
+    let ranges = reader.extents.iter().map(|it| offset.max(it.start)..offset.saturating_add(1).min(it.end)).collect();
+    let found = Sweep::within(reader, ranges, view)?.next().await?.and_then(|mut found| found.pop());
     let missing = Problem::missing(format!("Partition {partition} has no record at offset {offset}."));
     Ok((
         partition,

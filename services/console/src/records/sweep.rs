@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::query::Start;
 use super::sift::{Keep, View};
-use super::source::{Fetch as _, Source, Want};
+use super::topic_reader::{Fetch as _, TopicReader, Want};
 use crate::limits::FETCH_BYTES;
 use crate::problem::{Problem, Result};
 
@@ -17,7 +17,7 @@ const DECISION_INTERVAL: Duration = Duration::from_millis(100);
 const MATCHES_MAX: usize = 10_000;
 
 pub(super) struct Sweep<V> {
-    source: Source,
+    reader: TopicReader,
     /// For each extent.
     pub(super) unread: Vec<Range<i64>>,
     view: V,
@@ -27,50 +27,50 @@ pub(super) struct Sweep<V> {
 
 impl<V: View> Sweep<V> {
     /// Waits a moment for the transactions that are open within the range.
-    pub(super) async fn new(mut source: Source, start: Start, view: V) -> Result<Self> {
-        let unread = start.ranges(&source).await?;
-        await_decisions(&mut source, &unread).await?;
-        Self::within(source, unread, view)
+    pub(super) async fn new(mut reader: TopicReader, start: Start, view: V) -> Result<Self> {
+        let unread = start.ranges(&reader).await?;
+        await_decisions(&mut reader, &unread).await?;
+        Self::within(reader, unread, view)
     }
 
-    pub(super) fn within(source: Source, unread: Vec<Range<i64>>, view: V) -> Result<Self> {
+    pub(super) fn within(reader: TopicReader, unread: Vec<Range<i64>>, view: V) -> Result<Self> {
         if let Some((partition, reason)) =
-            source.extents.iter().find_map(|it| Some((it.partition, it.failure.as_ref()?)))
+            reader.extents.iter().find_map(|it| Some((it.partition, it.failure.as_ref()?)))
         {
             return Err(unreadable(partition, reason));
         }
-        Ok(Self { source, unread, view, bytes: 0 })
+        Ok(Self { reader, unread, view, bytes: 0 })
     }
 
     /// The matches of one fetch, which may be none. `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<V::Item>>> {
-        self.source.pass.check()?;
+        self.reader.pass.check()?;
         let Some((slot, unread)) = self.unread.iter_mut().enumerate().find(|(_, unread)| !unread.is_empty()) else {
             return Ok(None);
         };
         let (wants, mut reason) = ([Want { slot, offsets: unread.clone(), bytes_max: FETCH_BYTES }], None);
         for _ in 0..ATTEMPTS_MAX {
-            match self.source.viewing(&self.view).round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
+            match self.reader.viewing(&self.view).round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
                 Some(Ok(read)) if read.next > unread.start => {
-                    self.source.check_same_topic()?;
+                    self.reader.check_same_topic()?;
                     (unread.start, self.bytes) = (read.next, self.bytes + read.bytes as u64);
                     return Ok(Some(read.matches.into_iter().map(|found| found.item).collect()));
                 }
                 Some(Err(failure)) => reason = Some(failure),
                 _ => {}
             }
-            self.source.find_leaders().await;
+            self.reader.find_leaders().await;
         }
-        let partition = self.source.extents.get(slot).map_or(-1, |extent| extent.partition);
+        let partition = self.reader.extents.get(slot).map_or(-1, |extent| extent.partition);
         Err(unreadable(partition, reason.as_deref().unwrap_or("its leader sends no records")))
     }
 }
 
 /// Acknowledged records can lie behind an open transaction, and cannot be told from its own until it ends.
-async fn await_decisions(source: &mut Source, ranges: &[Range<i64>]) -> Result<()> {
+async fn await_decisions(reader: &mut TopicReader, ranges: &[Range<i64>]) -> Result<()> {
     let deadline = Instant::now() + DECISION_TIME_MAX;
     loop {
-        let mut partitions = ranges.iter().zip(&source.extents);
+        let mut partitions = ranges.iter().zip(&reader.extents);
         let Some((_, held)) = partitions.find(|(range, extent)| !range.is_empty() && range.end > extent.stable) else {
             return Ok(());
         };
@@ -80,7 +80,7 @@ async fn await_decisions(source: &mut Source, ranges: &[Range<i64>]) -> Result<(
                 .hint("Try again when it has ended, or use `thalweg consume --until-end`, which waits for it."));
         }
         tokio::time::sleep(DECISION_INTERVAL).await;
-        source.find_stable_offsets().await?;
+        reader.find_stable_offsets().await?;
     }
 }
 

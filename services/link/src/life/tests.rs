@@ -113,12 +113,12 @@ impl Standby {
 }
 
 /// A source whose topics have these ends, and which sets and lifts fences as it is told.
-struct Source {
+struct FakeSource {
     ends: BTreeMap<&'static str, i64>,
     is_fenced: bool,
 }
 
-impl Source {
+impl FakeSource {
     fn answer(&mut self, action: &Action) -> Event {
         match action {
             Action::Inspect { .. } => return Event::Inspected(self.inspection()),
@@ -143,13 +143,13 @@ impl Source {
     }
 }
 
-fn promotion(source_end: i64) -> (Standby, Source, Life) {
+fn promotion(source_end: i64) -> (Standby, FakeSource, Life) {
     let mut standby = Standby::new(&["a", "b"], 5);
     standby.enter(Stage::Following, Stage::Draining);
-    (standby, Source { ends: [("a", 5), ("b", source_end)].into(), is_fenced: false }, Life::default())
+    (standby, FakeSource { ends: [("a", 5), ("b", source_end)].into(), is_fenced: false }, Life::default())
 }
 
-fn play(standby: &mut Standby, source: &mut Source, life: &mut Life) -> Vec<Action> {
+fn play(standby: &mut Standby, source: &mut FakeSource, life: &mut Life) -> Vec<Action> {
     (0..5).flat_map(|_| standby.round(life, &mut |action| source.answer(action))).collect()
 }
 

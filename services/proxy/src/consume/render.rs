@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use serde_json::value::RawValue;
-use thalweg_decoder::Source;
+use thalweg_decoder::SchemaSource;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_schema::wire::{Framed, SchemaKey, Side};
 
@@ -124,11 +124,17 @@ async fn decode(call: &Call, page: &[Found]) -> Result<Vec<Text>> {
 
 /// The schemas of one page.
 #[derive(Default)]
-struct Sources<'a>(HashMap<(SchemaKey, &'a str), Result<Source, String>>);
+struct Sources<'a>(HashMap<(SchemaKey, &'a str), Result<SchemaSource, String>>);
 
 impl<'a> Sources<'a> {
     /// An unavailable registry fails the poll. An unknown or forbidden id is its record's fault.
-    async fn get(&mut self, call: &Call, key: SchemaKey, topic: &'a str, side: Side) -> Result<Result<Source, String>> {
+    async fn get(
+        &mut self,
+        call: &Call,
+        key: SchemaKey,
+        topic: &'a str,
+        side: Side,
+    ) -> Result<Result<SchemaSource, String>> {
         if let Some(known) = self.0.get(&(key, topic)) {
             return Ok(known.clone());
         }

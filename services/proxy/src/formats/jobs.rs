@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use thalweg_decoder::child::Handler;
-use thalweg_decoder::{Job, Serial, Shelf, Source};
+use thalweg_decoder::{Job, SchemaSource, Serial, Shelf};
 use thalweg_protocol::Quoted;
 use thalweg_schema::limits::Room;
 use thalweg_schema::wire::{Framed, SchemaKey};
@@ -86,7 +86,7 @@ impl Job for Decode {
 
 /// The name of a schema's record, for its subject.
 #[derive(Serialize, Deserialize)]
-pub(super) struct NameRecord(pub(super) Source);
+pub(super) struct NameRecord(pub(super) SchemaSource);
 
 impl Job for NameRecord {
     const NAME: &'static str = "name a record for the proxy";

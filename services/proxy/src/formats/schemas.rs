@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use thalweg_decoder::{Job, Serial, Source};
+use thalweg_decoder::{Job, SchemaSource, Serial};
 use thalweg_model::security::Principal;
 use thalweg_schema::Format;
 use thalweg_schema::wire::SchemaKey;
@@ -43,7 +43,7 @@ pub(crate) struct Chosen {
     pub(crate) id: i32,
     /// `None` for the id of another subject.
     pub(crate) version: Option<i32>,
-    pub(crate) source: Source,
+    pub(crate) source: SchemaSource,
     at: Instant,
 }
 
@@ -127,7 +127,7 @@ impl Schemas {
     }
 
     /// `subject` picks the context. The schema need not be registered under it.
-    pub(crate) async fn source(&self, caller: &Caller, key: SchemaKey, subject: &str) -> Result<Source> {
+    pub(crate) async fn source(&self, caller: &Caller, key: SchemaKey, subject: &str) -> Result<SchemaSource> {
         let registry = self.registry()?;
         match registry.schema(caller.clone(), key, subject).await {
             Err(Refusal { status: 404, .. }) => Ok(registry.schema(caller.clone(), key, "").await?),
@@ -141,9 +141,12 @@ impl Schemas {
 
     pub(crate) async fn record_name(&self, caller: &Caller, choice: &Choice) -> Result<String> {
         let source = match choice {
-            Choice::Text(format, text) => {
-                Source { serial: Serial::next(), format: *format, text: text.as_str().into(), imports: Vec::new() }
-            }
+            Choice::Text(format, text) => SchemaSource {
+                serial: Serial::next(),
+                format: *format,
+                text: text.as_str().into(),
+                imports: Vec::new(),
+            },
             Choice::Id(id) => self.source(caller, SchemaKey::Id(*id), "").await?,
             Choice::Version(_) | Choice::Latest => {
                 return Err(Code::BadRequest.because("This strategy needs `schema` or `schema_id`."));
@@ -186,7 +189,7 @@ impl Schemas {
         &self,
         job: J,
         bytes: Vec<u8>,
-        sources: Vec<Source>,
+        sources: Vec<SchemaSource>,
     ) -> Result<J::Output> {
         let pool = self.broker.host().decoders().proxy.clone();
         self.workers.run(move || pool.run(&job, &bytes, &sources)).await.map_err(|failure| {

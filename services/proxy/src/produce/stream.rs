@@ -34,15 +34,15 @@ pub(crate) async fn post(call: &Rc<Call>) -> Result<Reply> {
         return Ok(Reply::bytes(text).paid_from(room));
     };
 
-    let mut source = Source { body, buffer: Vec::new(), splitter: Splitter::default(), memory: None };
-    let text = source.next(call).await?;
+    let mut body_reader = BodyReader { body, buffer: Vec::new(), splitter: Splitter::default(), memory: None };
+    let text = body_reader.next(call).await?;
     call.check_login().await?;
     let first = first_lines(store(call, &text).await?)?;
     drop(text);
     let (reply, outlet) = Reply::in_parts(call.wire(), BACKLOG_PARTS);
     let call = Rc::clone(call);
     spawn_local(async move {
-        if let Some(Err(error)) = unless(outlet.closed(), continue_after(first, &call, source, &outlet)).await {
+        if let Some(Err(error)) = unless(outlet.closed(), continue_after(first, &call, body_reader, &outlet)).await {
             outlet.end_with(lines(&[Err(error)])).await;
         }
     });
@@ -58,10 +58,10 @@ fn first_lines(outcomes: Outcomes<'_>) -> Result<Lines> {
     Ok(Lines { text: lines(&outcomes.list), room: outcomes.room })
 }
 
-async fn continue_after(first: Lines, call: &Call, mut source: Source, outlet: &Outlet) -> Result<()> {
+async fn continue_after(first: Lines, call: &Call, mut body_reader: BodyReader, outlet: &Outlet) -> Result<()> {
     outlet.send(first.text, Some(first.room)).await?;
     loop {
-        let text = source.next(call).await?;
+        let text = body_reader.next(call).await?;
         if text.trim_ascii().is_empty() {
             return Ok(());
         }
@@ -108,7 +108,7 @@ fn lines(outcomes: &[Result<Receipt<'_>>]) -> Vec<u8> {
     out
 }
 
-struct Source {
+struct BodyReader {
     body: Incoming,
     /// The start of the next record.
     buffer: Vec<u8>,
@@ -116,7 +116,7 @@ struct Source {
     memory: Option<Transfer>,
 }
 
-impl Source {
+impl BodyReader {
     /// The records that have arrived whole, or at the body's end all that is left.
     async fn next(&mut self, call: &Call) -> Result<Vec<u8>> {
         self.memory = None;

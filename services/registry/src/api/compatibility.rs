@@ -1,7 +1,7 @@
 //! The compatibility of a schema with earlier versions, at a subject's level.
 
 use serde::Serialize;
-use thalweg_decoder::Source;
+use thalweg_decoder::SchemaSource;
 use thalweg_model::security::acl::Operation;
 use thalweg_schema::Rigor;
 
@@ -51,7 +51,7 @@ impl Call<'_> {
     pub(super) fn incompatibilities(
         &self,
         subject: &Subject,
-        schema: &Source,
+        schema: &SchemaSource,
         contract: &Contract,
         earlier: &[&Version],
     ) -> Result<Vec<String>> {
@@ -85,7 +85,7 @@ impl Call<'_> {
     fn first_conflict<'v>(
         &self,
         subject: &Subject,
-        schema: &Source,
+        schema: &SchemaSource,
         versions: impl Iterator<Item = &'v Version>,
         config: &Config,
     ) -> Result<Option<Conflict>> {

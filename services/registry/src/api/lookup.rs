@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use thalweg_decoder::{Serial, Source};
+use thalweg_decoder::{SchemaSource, Serial};
 use thalweg_model::security::acl::Operation;
 use thalweg_schema::{Format, Rigor};
 
@@ -50,7 +50,7 @@ impl Submitted {
 
 /// A submitted schema as it would be stored.
 pub(super) struct Candidate {
-    pub(super) schema: Source,
+    pub(super) schema: SchemaSource,
     pub(super) references: Vec<Reference>,
 }
 
@@ -82,7 +82,7 @@ impl Call<'_> {
         // A new schema may not refer to a soft-deleted one.
         let deleted = if rigor == Rigor::New { Deleted::Hidden } else { Deleted::Included };
         let imports = sources::imports(&self.state, subject, &references, deleted)?;
-        let source = Source { serial: Serial::next(), format, text: sent.schema.as_str().into(), imports };
+        let source = SchemaSource { serial: Serial::next(), format, text: sent.schema.as_str().into(), imports };
 
         // Most requests repeat a stored text, and need no decoder.
         let is_same = |stored: &Definition| {
@@ -96,7 +96,7 @@ impl Call<'_> {
         }
 
         let job = Print { source, rigor, normalizes: normalize };
-        let schema = Source { text: self.setting.decoders.run(&job, &[], &[])??.into(), ..job.source };
+        let schema = SchemaSource { text: self.setting.decoders.run(&job, &[], &[])??.into(), ..job.source };
         Ok(Candidate { schema, references })
     }
 

@@ -19,7 +19,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::HashMap;
 
-use thalweg_decoder::{Pool, Source};
+use thalweg_decoder::{Pool, SchemaSource};
 use thalweg_model::metadata::Spaces;
 use thalweg_model::security::acl::Rights;
 
@@ -106,7 +106,7 @@ pub(crate) fn answer(request: &Request, state: &State, setting: &Setting<'_>) ->
 }
 
 /// The schema of a request by id or GUID.
-pub(crate) fn source(request: &Request, state: &State, setting: &Setting<'_>) -> Result<Source> {
+pub(crate) fn source(request: &Request, state: &State, setting: &Setting<'_>) -> Result<SchemaSource> {
     let call = Call::new(request, state, setting);
     let (subject, version) = call.find_by_key()?;
     sources::stored(state, subject, &version.definition)

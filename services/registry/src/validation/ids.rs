@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use thalweg_decoder::{Failure, Pool, Source};
+use thalweg_decoder::{Failure, Pool, SchemaSource};
 use thalweg_model::config::{SchemaRule, SchemaRules, SubjectStrategy};
 use thalweg_protocol::records::RecordRef;
 use thalweg_schema::wire::{Framed, MessagePath, SchemaKey, Side};
@@ -48,7 +48,7 @@ type Collect<'a> = &'a mut dyn FnMut(Side, &Framed<'_>, &Expected);
 
 /// The schema that a payload must fit.
 pub(super) struct Expected {
-    pub(super) source: Source,
+    pub(super) source: SchemaSource,
     /// Its subject belongs to the topic, so whoever may write there may read it.
     pub(super) is_own: bool,
 }

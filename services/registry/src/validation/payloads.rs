@@ -1,6 +1,6 @@
 //! Collects the payloads of a batch into jobs for a decoder.
 
-use thalweg_decoder::{Failure, Pool, Source};
+use thalweg_decoder::{Failure, Pool, SchemaSource};
 use thalweg_schema::wire::{Framed, SchemaKey, Side};
 
 use super::Fault;
@@ -16,7 +16,7 @@ pub(super) struct Payloads<'a> {
     decoders: &'a Pool,
     job: CheckPayloads,
     bytes: Vec<u8>,
-    schemas: Vec<Source>,
+    schemas: Vec<SchemaSource>,
     schemas_bytes: usize,
     origins: Vec<PayloadOrigin>,
     has_acls: bool,
@@ -104,7 +104,7 @@ mod tests {
         let framed = Framed::of(&[0, 0, 0, 0, 1], None).unwrap();
         let large = || {
             let imports = vec![("n".repeat(IMPORTS_BYTES_MAX - 1).into(), "1".into())];
-            let source = Source { serial: Serial::next(), format: Format::Avro, text: "1".into(), imports };
+            let source = SchemaSource { serial: Serial::next(), format: Format::Avro, text: "1".into(), imports };
             Expected { source, is_own: true }
         };
 
@@ -119,7 +119,7 @@ mod tests {
     fn a_summary_quotes_no_key_of_a_map() {
         let decoders = Pool::in_this_process();
         let text = r#"{"properties":{"balances":{"additionalProperties":{"type":"number"}}}}"#;
-        let source = Source { serial: Serial::next(), format: Format::Json, text: text.into(), imports: vec![] };
+        let source = SchemaSource { serial: Serial::next(), format: Format::Json, text: text.into(), imports: vec![] };
         let framed = Framed::of(b"\0\0\0\0\x01{\"balances\":{\"alice\":\"much\"}}", None).unwrap();
 
         let mut payloads = Payloads::new(&decoders, false);
@@ -133,7 +133,8 @@ mod tests {
         let decoders = Pool::in_this_process();
         let text = r#"{"type":"record","name":"R","fields":[{"name":"bonus","type":"int"}]}"#;
         let quotes = |has_acls, is_own| {
-            let source = Source { serial: Serial::next(), format: Format::Avro, text: text.into(), imports: vec![] };
+            let source =
+                SchemaSource { serial: Serial::next(), format: Format::Avro, text: text.into(), imports: vec![] };
             let mut payloads = Payloads::new(&decoders, has_acls);
             payloads.add(0, Side::Value, &Framed::of(&[0, 0, 0, 0, 1], None).unwrap(), &Expected { source, is_own });
             payloads.check().unwrap().pop().unwrap().why.contains("bonus")

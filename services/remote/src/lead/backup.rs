@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use thalweg_messages::loss::Loss;
-use thalweg_messages::remote::{Report, Source};
+use thalweg_messages::remote::{Report, RestorePoint};
 use thalweg_service::cluster::Cluster as _;
 
 use super::restore::inspect::{Depth, Inspector};
@@ -92,13 +92,13 @@ impl<S: Site> Lead<S> {
     }
 
     pub(super) async fn delete_backup(&self, name: &str) -> Result<Report> {
-        let source = Source { backup: Some(name.to_owned()), ..Source::default() };
+        let source = RestorePoint { backup: Some(name.to_owned()), ..RestorePoint::default() };
         self.delete_backups(&folders::candidates(&self.shared, &source, true).await?).await?;
         self.rotation.note_deletion();
         Ok(Report::default())
     }
 
-    pub(super) async fn verify(&self, source: &Source, reads_records: bool) -> Result<Report> {
+    pub(super) async fn verify(&self, source: &RestorePoint, reads_records: bool) -> Result<Report> {
         let file = folders::candidates(&self.shared, source, true).await?.swap_remove(0);
         let point = self.shared.read_point(&file).await?;
         let depth = if reads_records { Depth::Records } else { Depth::Indexes };

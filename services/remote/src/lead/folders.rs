@@ -1,6 +1,6 @@
 //! The clusters in a store: finding their cuts and backups, and giving them up.
 
-use thalweg_messages::remote::{Backup, Folder, Report, Source};
+use thalweg_messages::remote::{Backup, Folder, Report, RestorePoint};
 use thalweg_service::cluster::Cluster as _;
 
 use super::Lead;
@@ -86,7 +86,7 @@ pub(super) async fn date_of<S: Site>(shared: &Shared<S>, file: &File) -> i64 {
 }
 
 /// The files that a source stands for, newest first: the named backup, or all cuts and backups.
-pub(super) async fn candidates<S: Site>(shared: &Shared<S>, source: &Source, is_own: bool) -> Result<Vec<File>> {
+pub(super) async fn candidates<S: Site>(shared: &Shared<S>, source: &RestorePoint, is_own: bool) -> Result<Vec<File>> {
     let cluster = source.cluster.as_deref();
     let owner = if is_own { named_or_own(shared, cluster).await? } else { find(shared, cluster).await? };
     let mut files = shared.bucket.files(owner, Kind::Backups).await?;

@@ -11,7 +11,7 @@ use thalweg_client::driver::Client;
 use thalweg_client::fetch::{self, FetchedTopic, Reading, Visit};
 use thalweg_client::offsets::{self, Moment};
 use thalweg_client::{To, check, topic_name};
-use thalweg_decoder::{Failure, Job, Source};
+use thalweg_decoder::{Failure, Job, SchemaSource};
 use thalweg_model::metadata::Table;
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -163,7 +163,7 @@ impl Site for Local {
         &self,
         job: J,
         bytes: Bytes,
-        schemas: Vec<Source>,
+        schemas: Vec<SchemaSource>,
     ) -> Result<J::Output, Failure> {
         let pool = self.0.broker.host().decoders().tables.clone();
         self.0.workers.run(move || pool.run(&job, &bytes, &schemas)).await
@@ -175,7 +175,7 @@ impl Site for Local {
         Ok(self.ask_registry(|registry, caller| registry.request(caller, "GET", &target, Vec::new())).await?.is_some())
     }
 
-    async fn schema(&self, topic: &str, key: SchemaKey) -> Result<Option<Source>> {
+    async fn schema(&self, topic: &str, key: SchemaKey) -> Result<Option<SchemaSource>> {
         self.ask_registry(|registry, caller| registry.schema(caller, key, &format!("{topic}-value"))).await
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use rustc_hash::FxHashMap;
-use thalweg_decoder::Source as SchemaSource;
+use thalweg_decoder::SchemaSource;
 use thalweg_messages::link::End;
 use thalweg_messages::table::TableMode;
 use thalweg_model::metadata::{Table, TableTarget};
@@ -11,8 +11,8 @@ use thalweg_service::cluster::Cluster as _;
 
 use super::Attempt;
 use super::open::OpenTable;
+use crate::cut_reader::{CutReader, Event, Partition};
 use crate::jobs::{Conversion, Convert, Converted, Piece, SCHEMAS_MAX};
-use crate::source::{Event, Partition, Source};
 use crate::{Error, Result, Site};
 
 /// A job holds its records as batches, as columns and as a file, so they get this part of a decoder's memory.
@@ -39,9 +39,9 @@ pub(super) struct Ingest<'a, S> {
     open: &'a mut OpenTable,
     /// `None` if values stay bytes.
     schemas: Option<FxHashMap<SchemaKey, Option<SchemaSource>>>,
-    /// The partition that is being read, and its source once that is open.
+    /// The partition that is being read, and its reader once that is open.
     partition: usize,
-    source: Option<Source>,
+    reader: Option<CutReader>,
     /// The offsets whose records compaction has removed.
     pub(super) compacted: u64,
 }
@@ -61,7 +61,7 @@ impl<'a, S: Site> Ingest<'a, S> {
             open,
             schemas: has_schemas.then(FxHashMap::default),
             partition: 0,
-            source: None,
+            reader: None,
             compacted: 0,
         }
     }
@@ -83,7 +83,7 @@ impl<'a, S: Site> Ingest<'a, S> {
             }
             if self.table.mode == TableMode::Append
                 && attempt.site.now() >= deadline
-                && let Some(end) = self.source.as_ref().and_then(Source::resting_place)
+                && let Some(end) = self.reader.as_ref().and_then(CutReader::resting_place)
             {
                 self.set_end(end);
                 return Ok(false);
@@ -108,17 +108,17 @@ impl<'a, S: Site> Ingest<'a, S> {
             && let Some((from, bounds)) = self.open.progress.ends.iter().zip(&self.target.bounds).nth(self.partition)
         {
             let partition = Partition { topic_id: self.target.topic_id, index: self.partition as i32 };
-            let source = match &mut self.source {
-                Some(source) => source,
+            let reader = match &mut self.reader {
+                Some(reader) => reader,
                 None if from.offset == bounds.end.offset => {
                     self.partition += 1;
                     continue;
                 }
-                empty => empty.insert(Source::open(site, partition, *from, bounds.end).await?),
+                empty => empty.insert(CutReader::open(site, partition, *from, bounds.end).await?),
             };
 
-            let event = source.next(site).await?;
-            self.compacted += source.take_compacted();
+            let event = reader.next(site).await?;
+            self.compacted += reader.take_compacted();
             match event {
                 Some(Event::Batch { is_repeated: true, .. }) if self.table.mode == TableMode::Append => {}
                 Some(Event::Batch { bytes, from, is_repeated }) => {
@@ -127,9 +127,9 @@ impl<'a, S: Site> Ingest<'a, S> {
                 }
                 Some(Event::Gap(offsets)) => self.open.note_gap(self.attempt, partition.index, offsets),
                 None => {
-                    let end = source.end();
+                    let end = reader.end();
                     self.set_end(end);
-                    self.source = None;
+                    self.reader = None;
                     self.partition += 1;
                 }
             }

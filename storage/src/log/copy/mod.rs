@@ -63,7 +63,7 @@ struct Copied {
 }
 
 /// A segment's state at the start of a pass.
-struct Source {
+struct SourceSegment {
     base: KafkaOffset,
     next_offset: KafkaOffset,
     generation: u32,
@@ -108,7 +108,7 @@ impl LogCopy {
         Ok(bytes)
     }
 
-    async fn copy_segment(&mut self, source: &Source) -> Result<u64, StorageError> {
+    async fn copy_segment(&mut self, source: &SourceSegment) -> Result<u64, StorageError> {
         let known = self.copied.get(&source.base).copied().filter(|known| known.generation == source.generation);
         if known.is_some_and(|known| known.sealed || (!source.sealed && known.log_bytes == source.log_bytes)) {
             return Ok(0);
@@ -152,7 +152,7 @@ impl LogCopy {
 
     /// Surveys a segment whose copied bytes failed their check. A damaged segment is moved as it is, and repaired in
     /// either place. An intact one must not be replaced by a damaged copy.
-    async fn is_source_damaged(&self, source: &Source) -> Result<bool, StorageError> {
+    async fn is_source_damaged(&self, source: &SourceSegment) -> Result<bool, StorageError> {
         let verdict = match self.hurries {
             true => scrub_with_gate(&self.log, source.base).await?,
             false => scrub_segment(&self.log, source.base, None).await?,
@@ -168,7 +168,7 @@ impl LogCopy {
     }
 
     /// Handles a missing or short source file. This is damage unless the segment was deleted or replaced.
-    fn changed(&mut self, source: &Source) -> Result<(), StorageError> {
+    fn changed(&mut self, source: &SourceSegment) -> Result<(), StorageError> {
         self.copied.remove(&source.base);
         if self.is_cancelled() {
             return Ok(());
@@ -296,13 +296,13 @@ impl PartitionLog {
         self.disk_state.moving.as_ref()
     }
 
-    fn sources(&self) -> Vec<Source> {
+    fn sources(&self) -> Vec<SourceSegment> {
         self.segments.iter().map(|segment| self.source(segment)).collect()
     }
 
-    fn source(&self, segment: &Segment) -> Source {
+    fn source(&self, segment: &Segment) -> SourceSegment {
         let written = |kind| segment.active.as_ref().map_or(0, |active| active.file(kind).written);
-        Source {
+        SourceSegment {
             base: segment.base_offset,
             next_offset: segment.content.next_offset,
             generation: segment.rewritten.generation,

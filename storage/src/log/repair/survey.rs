@@ -30,7 +30,7 @@ const MAGIC: (usize, u8) = (16, 2);
 
 /// A walk over all bytes of a segment.
 pub(in crate::log) struct Survey {
-    source: Source,
+    chunks: ChunkReader,
     /// The offset index, if it matches its checksum or has none.
     index: Option<OffsetIndex>,
     at: Progress,
@@ -60,7 +60,7 @@ impl Survey {
         Self {
             at: Progress { cursor: view.start(), headers: 0 },
             content: Segment::new(view.base_offset, RaftIndex::ZERO, TimestampMs::NONE).content,
-            source: Source { view, chunk: Bytes::new(), chunk_at: 0, failed_up_to: 0 },
+            chunks: ChunkReader { view, chunk: Bytes::new(), chunk_at: 0, failed_up_to: 0 },
             index,
             unverified: None,
             unconfirmed: None,
@@ -71,12 +71,12 @@ impl Survey {
     }
 
     pub(in crate::log) fn view(&self) -> &SegmentView {
-        &self.source.view
+        &self.chunks.view
     }
 
     /// Continues in a later view of the same files.
     pub(in crate::log) fn extend(&mut self, view: SegmentView) {
-        self.source.view = view;
+        self.chunks.view = view;
     }
 
     /// Passes one batch or one extent, and returns its size. Returns `None` at the end of the view.
@@ -98,7 +98,7 @@ impl Survey {
 
     /// Returns the content and the index entries of an intact segment, or else the findings.
     pub(in crate::log) fn finish(mut self, now: Instant) -> Result<(Content, IndexEntries), Findings> {
-        let view = self.source.view;
+        let view = self.chunks.view;
         let headers = self.extents.is_empty().then_some(self.at.headers);
         if let Err(error) = view.check_end(self.at.cursor, headers) {
             let start = self.unconfirmed.unwrap_or(Progress { cursor: view.start(), headers: 0 });
@@ -116,10 +116,10 @@ impl Survey {
 
     async fn intact_at(&mut self, cursor: Cursor) -> Result<BatchHeader, StorageError> {
         let position = cursor.position;
-        let head = self.source.read(position, BatchHeader::LEN).await?;
+        let head = self.chunks.read(position, BatchHeader::LEN).await?;
         let cut = || self.view().damaged(position, "the segment ends within a batch header".to_owned());
         let header = self.view().header(&head, cursor)?.ok_or_else(cut)?;
-        let batch = self.source.read(position, header.size_bytes()).await?;
+        let batch = self.chunks.read(position, header.size_bytes()).await?;
         self.view().check_crc(&batch, &header, position)?;
         // Without checksums, an index entry is the only evidence for an offset after a gap.
         let is_contradicted = self.indexed(position).is_some_and(|last_offset| last_offset != header.last_offset());
@@ -148,7 +148,7 @@ impl Survey {
         let is_indexed = self.indexed(cursor.position) == Some(header.last_offset());
         self.unconfirmed = self.unconfirmed.filter(|_| !is_indexed);
         self.unverified = (self.is_unverified(header, cursor) && !is_indexed).then_some(self.at);
-        self.content.add(self.source.view.base_offset, header, self.index_interval_bytes, &mut self.entries);
+        self.content.add(self.chunks.view.base_offset, header, self.index_interval_bytes, &mut self.entries);
         self.at = Progress { cursor: cursor.after(header), headers: headers.wrapping_add(header_sum(header)) };
     }
 
@@ -192,7 +192,7 @@ impl Survey {
 
     /// Reads what the header of a damaged batch says, whatever its magic.
     async fn claim(&mut self, cursor: Cursor) -> Result<Option<Claim>, StorageError> {
-        let Some(head) = unless_damaged(self.source.read(cursor.position, BatchHeader::LEN).await)? else {
+        let Some(head) = unless_damaged(self.chunks.read(cursor.position, BatchHeader::LEN).await)? else {
             return Ok(None);
         };
         let mut head = head.to_vec();
@@ -200,7 +200,7 @@ impl Survey {
         let Ok(header) = BatchHeader::parse(&head) else { return Ok(None) };
         let mut overlaps = header.base_offset < cursor.next_offset && self.view().rules.fits(&header, cursor.position);
         if overlaps {
-            let batch = unless_damaged(self.source.read(cursor.position, header.size_bytes()).await)?;
+            let batch = unless_damaged(self.chunks.read(cursor.position, header.size_bytes()).await)?;
             overlaps = batch.is_some_and(|batch| check_crc(&batch, &header).is_ok());
         }
         let base_offset = match self.view().rules.gaps {
@@ -215,7 +215,7 @@ impl Survey {
 
     /// The header of an intact batch at `position` that starts later than offset `after`.
     async fn candidate(&mut self, position: u64, after: KafkaOffset) -> Result<Option<BatchHeader>, StorageError> {
-        let head = unless_damaged(self.source.read(position, BatchHeader::LEN).await)?;
+        let head = unless_damaged(self.chunks.read(position, BatchHeader::LEN).await)?;
         let header = head.and_then(|head| BatchHeader::parse(&head).ok()).filter(|header| header.base_offset > after);
         let Some(header) = header else { return Ok(None) };
         unless_damaged(self.intact_at(Cursor::at(position, header.base_offset)).await)
@@ -224,7 +224,7 @@ impl Survey {
     /// The first intact batch at or after position `from` that starts later than offset `after`.
     async fn search(&mut self, from: u64, after: KafkaOffset) -> Result<Option<(u64, BatchHeader)>, StorageError> {
         let (size_bytes, written, next_offset) = (self.view().size_bytes, self.view().written, self.view().next_offset);
-        let file_bytes = self.source.file_bytes().await?;
+        let file_bytes = self.chunks.file_bytes().await?;
         // The position of the next byte that may be a header's magic.
         let mut at = from + MAGIC.0 as u64;
         while at < size_bytes {
@@ -234,7 +234,7 @@ impl Survey {
             let limit = if at < written { file_bytes.min(written) } else { size_bytes };
             let end = (at + 1).next_multiple_of(BLOCK).min(limit);
             let block =
-                unless_damaged(self.source.read(at, end.saturating_sub(at) as usize).await)?.unwrap_or_default();
+                unless_damaged(self.chunks.read(at, end.saturating_sub(at) as usize).await)?.unwrap_or_default();
             for (index, _) in block.iter().enumerate().filter(|(_, byte)| **byte == MAGIC.1) {
                 let offset = index.checked_sub(MAGIC.0).and_then(|start| block.get(start..)?.first_chunk());
                 let is_within = |offset: &[u8; 8]| (after.0..next_offset.0).contains(&i64::from_be_bytes(*offset));
@@ -271,7 +271,7 @@ impl Claim {
 }
 
 /// Reads in large chunks, and near an unreadable block only the blocks that are needed.
-struct Source {
+struct ChunkReader {
     view: SegmentView,
     chunk: Bytes,
     chunk_at: u64,
@@ -279,7 +279,7 @@ struct Source {
     failed_up_to: u64,
 }
 
-impl Source {
+impl ChunkReader {
     /// Returns fewer than `len` bytes only at the segment's end.
     async fn read(&mut self, position: u64, len: usize) -> Result<Bytes, StorageError> {
         let end = (position + len as u64).min(self.view.size_bytes);

@@ -51,14 +51,14 @@ impl BlockTail {
     pub(in crate::log) fn stage_after(&self, parts: &[Bytes], present_bytes: u64) -> Staged {
         let total = self.fragment.len() + parts.iter().map(Bytes::len).sum::<usize>();
         let whole = total - total % BLOCK_SIZE_BYTES;
-        let mut source = Source { parts: std::iter::once(&self.fragment).chain(parts).cloned().collect() };
+        let mut chain = BufferChain { parts: std::iter::once(&self.fragment).chain(parts).cloned().collect() };
         let skipped = present_bytes.saturating_sub(self.written).min(whole as u64);
-        source.split_to(skipped as usize);
-        let writes = source.split_writes(self.written + skipped, whole - skipped as usize);
+        chain.split_to(skipped as usize);
+        let writes = chain.split_writes(self.written + skipped, whole - skipped as usize);
         let written = self.written + whole as u64;
         Staged {
             writes,
-            next: BlockTail { written, fragment: source.rest() },
+            next: BlockTail { written, fragment: chain.rest() },
             truncate_to: None,
             priority: Priority::Background,
         }
@@ -66,7 +66,8 @@ impl BlockTail {
 
     /// Stages the fragment as a padded block, followed by a truncation to the exact length.
     pub(in crate::log) fn stage_fragment(&self) -> Staged {
-        let writes = Source { parts: [self.fragment.clone()].into() }.split_writes(self.written, self.fragment.len());
+        let writes =
+            BufferChain { parts: [self.fragment.clone()].into() }.split_writes(self.written, self.fragment.len());
         Staged { writes, next: self.clone(), truncate_to: Some(self.len()), priority: Priority::Background }
     }
 }
@@ -91,11 +92,11 @@ impl Staged {
 }
 
 /// A byte sequence split over several buffers.
-struct Source {
+struct BufferChain {
     parts: std::collections::VecDeque<Bytes>,
 }
 
-impl Source {
+impl BufferChain {
     /// Removes the next `len` bytes, as writes from `position` on.
     fn split_writes(&mut self, position: u64, len: usize) -> Vec<(u64, Vec<Bytes>)> {
         debug_assert!(position.is_multiple_of(BLOCK), "blocks begin at multiples of their size");

@@ -1,6 +1,6 @@
 //! Restores from cuts that are chosen at random. Their source stands still meanwhile, as after a disaster.
 
-use thalweg_messages::remote::{CutSummary, Job, Report, Source};
+use thalweg_messages::remote::{CutSummary, Job, Report, RestorePoint};
 
 use super::contents::{StoredCut, WriteNumber};
 use super::restores::Backup;
@@ -59,7 +59,7 @@ impl Sites {
     /// Restores both topics at the other site, and compares each with its original. Without a time, it takes the
     /// whole cut that a plan offers, if any.
     pub(super) fn restore_at(&mut self, site: usize, at_ms: Option<i64>) -> Result<RestoredCut, String> {
-        let source = Source { cluster: Some(site.to_string()), at_ms, ..Source::default() };
+        let source = RestorePoint { cluster: Some(site.to_string()), at_ms, ..RestorePoint::default() };
         self.sheltered(1 - site, |sites| {
             sites.start()?;
             sites.runs[1 - site].spares_checkpoints = true;
@@ -104,7 +104,7 @@ impl Sites {
         self.check_lists()
     }
 
-    fn restore_one(&mut self, site: usize, source: &Source, at: usize) -> Result<CutSummary, String> {
+    fn restore_one(&mut self, site: usize, source: &RestorePoint, at: usize) -> Result<CutSummary, String> {
         let mut source = source.clone();
         if source.at_ms.is_none() {
             source.at_ms = offered_ms(&self.plan(site, &source, at)?);
@@ -119,7 +119,7 @@ impl Sites {
     }
 
     /// The plan of a topic's restore, without consent to any loss.
-    pub(super) fn plan(&mut self, site: usize, source: &Source, at: usize) -> Result<Report, String> {
+    pub(super) fn plan(&mut self, site: usize, source: &RestorePoint, at: usize) -> Result<Report, String> {
         let topic = TOPICS[at].to_owned();
         let plan = Job::RestoreTopic { source: source.clone(), topic, name: "planned".to_owned(), is_dry: true };
         Ok(self.run_job(site, &plan, |_| false)?.unwrap())

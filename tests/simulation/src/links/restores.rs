@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use thalweg_messages::loss::LossKind;
-use thalweg_messages::remote::{Job, Report, Source, StoreReply, StoreRequest};
+use thalweg_messages::remote::{Job, Report, RestorePoint, StoreReply, StoreRequest};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_storage::log::{aborted_transactions, read};
@@ -185,7 +185,7 @@ impl Sites {
     fn create_and_verify(&mut self, site: usize) -> Result<Report, String> {
         let created = self.run_job(site, &Job::CreateBackup { name: BACKUP.to_owned() }, Self::has_backup)?;
 
-        let source = Source { cluster: None, backup: Some(BACKUP.to_owned()), ..Source::default() };
+        let source = RestorePoint { cluster: None, backup: Some(BACKUP.to_owned()), ..RestorePoint::default() };
         let report = self.run_job(site, &Job::Verify { source, reads_records: true }, |_| false)?.unwrap();
         if let Some(loss) = report.losses.iter().find(|loss| loss.kind == LossKind::RemovedRecords) {
             return Err(format!("the backup has a fault: {loss}"));
@@ -222,8 +222,11 @@ impl Sites {
 
     pub(super) fn restore(&mut self, backup: &Backup) -> Verdict {
         let site = backup.restoring_site();
-        let source =
-            Source { cluster: Some(backup.site.to_string()), backup: Some(BACKUP.to_owned()), ..Source::default() };
+        let source = RestorePoint {
+            cluster: Some(backup.site.to_string()),
+            backup: Some(BACKUP.to_owned()),
+            ..RestorePoint::default()
+        };
         for (topic, name) in TOPICS.into_iter().zip(RESTORED) {
             self.restore_topic(site, &source, topic, name)?;
         }
@@ -234,12 +237,12 @@ impl Sites {
     pub(super) fn restore_topic(
         &mut self,
         site: usize,
-        source: &Source,
+        source: &RestorePoint,
         topic: &str,
         name: &str,
     ) -> Result<Option<Report>, String> {
         // The checks compare the restored records with the cut that was taken, whichever that is.
-        let source = Source { consent: LossKind::ALL.into_iter().collect(), ..source.clone() };
+        let source = RestorePoint { consent: LossKind::ALL.into_iter().collect(), ..source.clone() };
         let job = Job::RestoreTopic { source, topic: topic.to_owned(), name: name.to_owned(), is_dry: false };
         self.run_job(site, &job, |sites| {
             let image = sites.runs[site].model.image();

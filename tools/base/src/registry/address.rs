@@ -12,7 +12,7 @@ use crate::client::Overrides;
 use crate::encoding::base64;
 use crate::failure::Failure;
 use crate::files::{self, Pairs, value_of};
-use crate::global::{Global, Source};
+use crate::global::{Global, OptionSource};
 use crate::progress;
 
 pub const URL: &str = "schema.registry.url";
@@ -71,7 +71,7 @@ impl Address {
         let pairs = global.command_config.as_deref().map(files::read_properties).transpose()?.unwrap_or_default();
         let chosen = overrides.get(URL).or(self.registry.as_deref());
         let bootstrap = overrides.get("bootstrap.servers").unwrap_or(&global.bootstrap);
-        let is_named = global.profile.is_some() || global.sources.command_config > Source::Default;
+        let is_named = global.profile.is_some() || global.sources.command_config > OptionSource::Default;
         let settings = Settings { pairs, bootstrap, is_named };
         let urls = settings.urls(chosen)?;
         let list = urls

@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::{Documentation, Entry, Kind, Resource, describe_each};
-use crate::cli::{Global, Source, Sources};
+use crate::cli::{Global, OptionSource, OptionSources};
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, count, or_dash};
@@ -70,7 +70,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         arguments.file.as_ref().map(|path| files::read_properties(path).map(|pairs| (path, pairs))).transpose()?;
     let mut sides = sides(global, arguments, "")?;
     if let Some(name) = &arguments.with_profile {
-        let sources = Sources { profile: Source::Flag, ..Sources::default() };
+        let sources = OptionSources { profile: OptionSource::Flag, ..OptionSources::default() };
         let mut other = Global { profile: Some(name.clone()), sources, ..global.clone() };
         profiles::apply(&mut other)?;
         sides.extend(self::sides(&other, arguments, &format!("{name}:"))?);

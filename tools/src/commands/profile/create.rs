@@ -5,7 +5,7 @@ use std::path::{self, Path, PathBuf};
 use clap::Args;
 use thalweg_client::security::{Properties, Security};
 
-use crate::cli::{Global, Source};
+use crate::cli::{Global, OptionSource};
 use crate::failure::Failure;
 use crate::files::{self, Pairs, value_of};
 use crate::profiles::{BOOTSTRAP, Profiles, jaas, parse_name};
@@ -59,14 +59,16 @@ pub(super) fn run(global: &Global, profiles: &Profiles, arguments: &Arguments) -
     let mut pairs = match (&arguments.from, &global.command_config) {
         (Some(from), _) => profiles.read(from)?,
         // The variable may hold the login of another cluster.
-        (None, Some(file)) if global.sources.command_config == Source::Flag => files::read_properties(file)?,
+        (None, Some(file)) if global.sources.command_config == OptionSource::Flag => files::read_properties(file)?,
         (None, _) => Pairs::new(),
     };
     let has_bootstrap = value_of(&pairs, BOOTSTRAP).is_some();
     match global.sources.bootstrap {
-        Source::Default | Source::Environment if has_bootstrap => {}
-        Source::Default => return Err(Failure::usage("a profile needs an address").hint("add -b HOST:PORT")),
-        Source::Environment | Source::Flag => set(&mut pairs, &[BOOTSTRAP], &[(BOOTSTRAP, &global.bootstrap)]),
+        OptionSource::Default | OptionSource::Environment if has_bootstrap => {}
+        OptionSource::Default => return Err(Failure::usage("a profile needs an address").hint("add -b HOST:PORT")),
+        OptionSource::Environment | OptionSource::Flag => {
+            set(&mut pairs, &[BOOTSTRAP], &[(BOOTSTRAP, &global.bootstrap)])
+        }
     }
     add_security(&mut pairs, arguments)?;
     if let Some(url) = &arguments.registry {

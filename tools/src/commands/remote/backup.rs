@@ -1,7 +1,7 @@
 //! `thalweg backup`
 
 use clap::{Args, Subcommand};
-use thalweg_messages::remote::{CutSummary, Job, Report, Source, StoreReply, StoreRequest};
+use thalweg_messages::remote::{CutSummary, Job, Report, RestorePoint, StoreReply, StoreRequest};
 use thalweg_text::escape::printable;
 use thalweg_text::time::format_ms;
 
@@ -56,7 +56,7 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         }),
         Command::List(Of { cluster }) => list(global, cluster.clone()),
         Command::Verify(Verify { name, of, quick }) => {
-            let source = Source { cluster: of.cluster.clone(), backup: name.clone(), ..Source::default() };
+            let source = RestorePoint { cluster: of.cluster.clone(), backup: name.clone(), ..RestorePoint::default() };
             let text = |it: &Report| about(it, if it.faults.is_empty() { "verified" } else { "FOUND FAULTS IN" });
             run_job(global, Job::Verify { source, reads_records: !quick }, text)
         }

@@ -1,7 +1,7 @@
 //! `thalweg cluster restore` and `thalweg topic restore`
 
 use clap::Args;
-use thalweg_messages::remote::{Job, Report, Source, UnsetOffset};
+use thalweg_messages::remote::{Job, Report, RestorePoint, UnsetOffset};
 use thalweg_protocol::parse_uuid;
 use thalweg_text::time;
 use thalweg_tools_base::consent::{self, Accept};
@@ -63,13 +63,13 @@ fn parse_id(text: &str) -> Result<Uuid, &'static str> {
 }
 
 impl From {
-    fn source(&self, global: &Global, topic_id: Option<Uuid>) -> Result<Source, Failure> {
+    fn source(&self, global: &Global, topic_id: Option<Uuid>) -> Result<RestorePoint, Failure> {
         // A broker before 0.4.0 would ignore these options, and restore another cut. It refuses the list of jobs.
         if self.at.is_some() || topic_id.is_some() || self.accept_loss {
             jobs::running(global).map_err(|failure| failure.or_hint("`thalweg` needs brokers of 0.4.0 or later"))?;
         }
 
-        Ok(Source {
+        Ok(RestorePoint {
             cluster: self.cluster.clone(),
             backup: self.backup.clone(),
             at_ms: self.at,

@@ -35,7 +35,7 @@ const POLL: Duration = Duration::from_millis(20);
 const COPY_LIMIT: Duration = Duration::from_secs(600);
 
 /// The broker that is copied. Drop order matters: the broker, then its data.
-struct Source {
+struct SourceBroker {
     broker: Broker,
     distance: Distance,
     scratch: Scratch,
@@ -47,7 +47,7 @@ pub(super) fn setup(_: &Bench) -> Result<Setup> {
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.bench.programs.require_thalweg()?;
-    let mut source = Source::start(session)?;
+    let mut source = SourceBroker::start(session)?;
     for (name, from, round_trip) in
         [("near", source.broker.bootstrap.clone(), Duration::ZERO), ("far", source.distance.address()?, FAR_ROUND_TRIP)]
     {
@@ -79,7 +79,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-impl Source {
+impl SourceBroker {
     fn start(session: &Session<'_>) -> Result<Self> {
         let (bench, distance) = (&*session.bench, Distance::bind()?);
         let scratch = Scratch(bench.work.join("link-source"));
@@ -122,7 +122,7 @@ fn await_copied(session: &Session<'_>, copier: &mut Copier, topic: &str, records
     Ok(())
 }
 
-fn catch_up(session: &mut Session<'_>, source: &Source, copier: &mut Copier, topic: &str) -> Result<Metrics> {
+fn catch_up(session: &mut Session<'_>, source: &SourceBroker, copier: &mut Copier, topic: &str) -> Result<Metrics> {
     let records = sizes::of(session.bench).link_mib * 1024;
     session.settle()?;
     let cpu_s = copier.paused(|| source.fill(session, topic, records).and_then(|()| copier.cpu_s()))?;
@@ -133,7 +133,7 @@ fn catch_up(session: &mut Session<'_>, source: &Source, copier: &mut Copier, top
 }
 
 /// From the time at which a record is due at the source, until a consumer of the target has it.
-fn lag(session: &mut Session<'_>, source: &Source, topic: &str) -> Result<Metrics> {
+fn lag(session: &mut Session<'_>, source: &SourceBroker, topic: &str) -> Result<Metrics> {
     session.settle()?;
     let start_at_ms = Duration::from_secs_f64(now_s() + 2.0).as_millis().try_into()?;
     let writes = source.writes(session, "link", topic, plain(1024, Some(RATE)));
@@ -155,7 +155,7 @@ fn write_limit(session: &mut Session<'_>) -> Result<Metrics> {
 }
 
 /// A producer of the target's own topic, alone and while a link copies both backlogs again.
-fn beside_catch_up(session: &mut Session<'_>, source: &Source) -> Result<()> {
+fn beside_catch_up(session: &mut Session<'_>, source: &SourceBroker) -> Result<()> {
     session.create("own", PARTITIONS, &[])?;
     let scenario = Scenario { warmup_s: 1, ..session.scenario("link-own", "own", plain(1024, Some(RATE))) };
     let mut figures = session.load(&scenario)?.latency(Role::Produce, "latency", "alone_");
@@ -167,7 +167,7 @@ fn beside_catch_up(session: &mut Session<'_>, source: &Source) -> Result<()> {
 }
 
 /// The source is killed under transactions.
-fn fail_over(session: &mut Session<'_>, source: &mut Source) -> Result<()> {
+fn fail_over(session: &mut Session<'_>, source: &mut SourceBroker) -> Result<()> {
     let partitions = sizes::of(session.bench).failover_partitions;
     source.create(session, "wide", partitions)?;
     session.operate(&format!("link create wide --from {} --topics wide.*", source.broker.bootstrap))?;

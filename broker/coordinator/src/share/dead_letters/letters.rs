@@ -18,7 +18,7 @@ const DESCRIPTION_BYTES: usize = 400;
 
 /// The share-partition that the records come from.
 #[derive(Clone, Debug)]
-pub struct Source {
+pub struct LetterOrigin {
     pub topic: String,
     pub partition: i32,
     pub group: String,
@@ -39,7 +39,7 @@ pub struct Copies<'a> {
 /// Undeliverable records whose dead letters are not written yet, in offset order.
 #[derive(Clone, Debug)]
 pub struct Letters {
-    source: Source,
+    source: LetterOrigin,
     given_up: VecDeque<GivenUp>,
 }
 
@@ -54,7 +54,7 @@ pub struct Round {
 
 /// A batch that grows until it is full.
 struct Growing<'a> {
-    source: &'a Source,
+    source: &'a LetterOrigin,
     builder: BatchBuilder,
     size_max_bytes: usize,
     with_headers: bool,
@@ -66,7 +66,7 @@ struct Growing<'a> {
 }
 
 impl Letters {
-    pub fn new(source: Source, mut given_up: Vec<GivenUp>) -> Self {
+    pub fn new(source: LetterOrigin, mut given_up: Vec<GivenUp>) -> Self {
         given_up.sort_by_key(|piece| piece.first);
         Self { source, given_up: given_up.into() }
     }
@@ -235,7 +235,7 @@ mod tests {
     const ROOM: usize = 10_000;
 
     fn letters(pieces: &[(i64, i64)]) -> Letters {
-        let source = Source { topic: "orders".into(), partition: 3, group: "billing".into() };
+        let source = LetterOrigin { topic: "orders".into(), partition: 3, group: "billing".into() };
         let piece = |(first, last): &(i64, i64)| GivenUp {
             first: *first,
             last: *last,

@@ -5,5 +5,5 @@
 mod letters;
 mod queue;
 
-pub use letters::{Copies, Letters, Round, Source};
+pub use letters::{Copies, LetterOrigin, Letters, Round};
 pub use queue::{Queue, Refusal, Rules};

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{config, layers, overrides};
-use crate::config::Source::{self, Default as Unset, DynamicBroker, DynamicDefaultBroker, DynamicTopic, StaticBroker};
+use crate::config::ConfigSource::{
+    self, Default as Unset, DynamicBroker, DynamicDefaultBroker, DynamicTopic, StaticBroker,
+};
 use crate::config::describe::{self, Described, Wanted};
 use crate::config::schema::UpdateMode;
 use crate::config::{Overrides, tables};
@@ -14,7 +16,7 @@ fn entry<'a>(entries: &'a [Described], name: &str) -> &'a Described {
     entries.iter().find(|entry| entry.name == name).unwrap_or_else(|| panic!("{name} is not described"))
 }
 
-fn synonyms(entry: &Described) -> Vec<(Source, &str, &str)> {
+fn synonyms(entry: &Described) -> Vec<(ConfigSource, &str, &str)> {
     entry.synonyms.iter().map(|it| (it.source, it.name.as_str(), it.value.as_deref().unwrap_or("null"))).collect()
 }
 

@@ -4,7 +4,7 @@ use super::{layers, overrides};
 use crate::config::alter::{AlterError, AlterOp, Alteration};
 use crate::config::describe::{self, Wanted};
 use crate::config::group::{alter_group, replace_group};
-use crate::config::{Source, tables};
+use crate::config::{ConfigSource, tables};
 
 fn set(name: &str, value: &str) -> Alteration {
     Alteration { name: name.to_owned(), op: AlterOp::Set, value: Some(value.to_owned()) }
@@ -83,9 +83,9 @@ fn a_group_is_described_with_what_it_gets_from_the_broker() {
     assert_eq!(entries.len(), tables::GROUP_KEYS.len());
     let of = |name: &str| entries.iter().find(|entry| entry.name == name).unwrap();
     let session = of("consumer.session.timeout.ms");
-    assert_eq!((session.value.as_deref(), session.source), (Some("50000"), Source::DynamicGroup));
+    assert_eq!((session.value.as_deref(), session.source), (Some("50000"), ConfigSource::DynamicGroup));
     assert_eq!(session.synonyms.len(), 2);
     let heartbeat = of("consumer.heartbeat.interval.ms");
-    assert_eq!((heartbeat.value.as_deref(), heartbeat.source), (Some("6000"), Source::StaticBroker));
+    assert_eq!((heartbeat.value.as_deref(), heartbeat.source), (Some("6000"), ConfigSource::StaticBroker));
     assert_eq!(of("share.isolation.level").value.as_deref(), Some("read_uncommitted"));
 }

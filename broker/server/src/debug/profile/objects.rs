@@ -13,9 +13,9 @@ use elf::endian::NativeEndian;
 /// It stays readable after an upgrade has replaced the file.
 const EXECUTABLE: &str = "/proc/self/exe";
 
-trait Source: Read + Seek {}
-impl<T: Read + Seek> Source for T {}
-type Elf = elf::ElfStream<NativeEndian, Box<dyn Source>>;
+trait ReadSeek: Read + Seek {}
+impl<T: Read + Seek> ReadSeek for T {}
+type Elf = elf::ElfStream<NativeEndian, Box<dyn ReadSeek>>;
 
 pub(super) struct Objects(Vec<Object>);
 
@@ -80,7 +80,7 @@ impl Object {
         Some(object)
     }
 
-    fn open(&self, path: &str) -> io::Result<Box<dyn Source>> {
+    fn open(&self, path: &str) -> io::Result<Box<dyn ReadSeek>> {
         if path != "[vdso]" {
             return Ok(Box::new(File::open(if self.is_executable { EXECUTABLE } else { path })?));
         }

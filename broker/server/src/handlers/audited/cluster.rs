@@ -5,7 +5,7 @@ use thalweg_messages::diagnostics::DiagnosticsRequest;
 use thalweg_messages::link::{LinkRequest, LinkSpec, RemoteRequest, SwitchKind};
 use thalweg_messages::loss::{Consent, LossKind};
 use thalweg_messages::quarantine::QuarantineRequest;
-use thalweg_messages::remote::{Job, Source, StoreRequest};
+use thalweg_messages::remote::{Job, RestorePoint, StoreRequest};
 use thalweg_messages::space::{Space, SpaceRequest};
 use thalweg_messages::spared::SparedRequest;
 use thalweg_messages::table::TableRequest;
@@ -170,7 +170,7 @@ fn store_entry(request: &StoreRequest) -> Option<Entry> {
         StoreRequest::Cancel { job } => return Some(cluster("backup.cancel_job").with("job", job)),
         _ => return None,
     };
-    let from = |entry: Entry, source: &Source| {
+    let from = |entry: Entry, source: &RestorePoint| {
         let kinds = thalweg_messages::loss::LossKind::ALL.into_iter();
         let accepted: Vec<_> = kinds.filter(|kind| source.consent.accepts(*kind)).map(|kind| kind.name()).collect();
         let named = [

@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::time::Instant;
 
 use super::sift::{Keep, Match, Read};
-use super::source::{Extent, Fetch, Want};
+use super::topic_reader::{Extent, Fetch, Want};
 use crate::limits::FETCH_BYTES;
 
 /// The matches that wait in all queues together, or one for each partition.

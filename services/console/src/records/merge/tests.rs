@@ -11,7 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::{Bounds, step};
 use crate::records::sift::{Keep, Match, Read};
-use crate::records::source::{Extent, Fetch, Want};
+use crate::records::topic_reader::{Extent, Fetch, Want};
 
 /// Timestamp, partition and offset.
 type Found = (i64, usize, i64);

@@ -1,6 +1,6 @@
 //! Decides which cuts fit an operator's request, and which part of them. Sans-IO.
 
-use thalweg_messages::remote::Source;
+use thalweg_messages::remote::RestorePoint;
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::metadata::{ImageRecord, SecurityChange};
 use thalweg_protocol::uuid_text;
@@ -16,7 +16,7 @@ const NAMESAKES_MAX: usize = 10;
 
 #[derive(Clone)]
 pub(in crate::lead) struct Wanted {
-    pub(in crate::lead) source: Source,
+    pub(in crate::lead) source: RestorePoint,
     pub(in crate::lead) scope: Scope,
 }
 
@@ -65,7 +65,7 @@ impl Wanted {
     /// The topic's name, if nothing else identifies the topic.
     pub(super) fn bare_name(&self) -> Option<&str> {
         match (&self.scope, &self.source) {
-            (Scope::Topic { saved_name, .. }, Source { backup: None, at_ms: None, topic_id: None, .. }) => {
+            (Scope::Topic { saved_name, .. }, RestorePoint { backup: None, at_ms: None, topic_id: None, .. }) => {
                 Some(saved_name)
             }
             _ => None,
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn a_search_keeps_to_its_time_and_then_to_its_topic() {
         let scope = Scope::Topic { saved_name: "orders".to_owned(), restored_name: "rescued".to_owned() };
-        let mut wanted = Wanted { source: Source { at_ms: Some(30), ..Source::default() }, scope };
+        let mut wanted = Wanted { source: RestorePoint { at_ms: Some(30), ..RestorePoint::default() }, scope };
         assert!(wanted.part_of(cut(31, 2)).is_none());
 
         let part = wanted.part_of(cut(30, 2)).unwrap();
@@ -216,7 +216,7 @@ mod tests {
     fn no_topic_is_restored_under_an_internal_name() {
         let is_allowed = |restored_name: &str| {
             let scope = Scope::Topic { saved_name: "orders".to_owned(), restored_name: restored_name.to_owned() };
-            Wanted { source: Source::default(), scope }.check_name().is_ok()
+            Wanted { source: RestorePoint::default(), scope }.check_name().is_ok()
         };
         assert_eq!(["__thalweg_x", "__transaction_state", "__own", "_x"].map(is_allowed), [false, false, true, true]);
     }

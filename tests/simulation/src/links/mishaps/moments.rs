@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use thalweg_messages::link::{CutStep, GroupOffset, Stage};
 use thalweg_messages::loss::LossKind;
-use thalweg_messages::remote::Source;
+use thalweg_messages::remote::RestorePoint;
 use thalweg_replica::replication::cut::survey;
 
 use crate::draw::{Draw, Feature, Features};
@@ -106,7 +106,7 @@ pub(super) fn offline_partition(sites: &mut Sites) -> Verdict {
     let written = sites.records(EAST, TOPICS[0]).end();
     sites.fresh_cut(EAST).map_err(|what| format!("beside an offline partition, {what}"))?;
 
-    let source = Source { cluster: Some(EAST.to_string()), ..Source::default() };
+    let source = RestorePoint { cluster: Some(EAST.to_string()), ..RestorePoint::default() };
     let (of_healthy, of_offline) = sites.sheltered(WEST, |sites| {
         sites.start()?;
         Ok::<_, String>((sites.plan(WEST, &source, 0)?, sites.plan(WEST, &source, 1)?))

@@ -7,7 +7,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use thalweg_decoder::{Failure, Job, Pool, Source};
+use thalweg_decoder::{Failure, Job, Pool, SchemaSource};
 use thalweg_model::metadata::Table;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::batches;
@@ -145,7 +145,7 @@ impl Site for TableSite {
         &self,
         job: J,
         bytes: Bytes,
-        schemas: Vec<Source>,
+        schemas: Vec<SchemaSource>,
     ) -> Result<J::Output, Failure> {
         if self.1.happens(40) {
             return Err(Failure::Interruption("a storm".to_owned()));
@@ -157,7 +157,7 @@ impl Site for TableSite {
         Ok(false)
     }
 
-    async fn schema(&self, _: &str, _: SchemaKey) -> Result<Option<Source>> {
+    async fn schema(&self, _: &str, _: SchemaKey) -> Result<Option<SchemaSource>> {
         unreachable!("no site has schemas");
     }
 

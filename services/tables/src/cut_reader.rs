@@ -37,7 +37,7 @@ pub(crate) enum Event {
     Gap(Range<i64>),
 }
 
-pub(crate) struct Source {
+pub(crate) struct CutReader {
     pages: Pages,
     from: End,
     to: End,
@@ -68,7 +68,7 @@ enum Item {
 #[derive(Default)]
 struct Markers(FxHashMap<i64, Vec<(i64, Marker)>>);
 
-impl Source {
+impl CutReader {
     pub(crate) async fn open(site: &impl Site, partition: Partition, from: End, to: End) -> Result<Self> {
         assert!(from.offset <= to.offset, "a table never goes back without a rewind");
         let to = End { stable: to.stable.max(from.stable), ..to };
@@ -81,7 +81,7 @@ impl Source {
         })
     }
 
-    /// The end of what was returned, if a later source can continue there.
+    /// The end of what was returned, if a later reader can continue there.
     pub(crate) fn resting_place(&self) -> Option<End> {
         let offset = self.pages.offsets.start;
         (self.from.offset..=self.to.stable).contains(&offset).then_some(End { offset, stable: offset })

@@ -12,7 +12,7 @@ pub(crate) struct Taken<T> {
     pub(crate) sample: T,
 }
 
-pub(crate) struct Source<T> {
+pub(crate) struct SampleChannel<T> {
     state: Mutex<State<T>>,
     published: Condvar,
 }
@@ -23,13 +23,13 @@ struct State<T> {
     latest: Option<Arc<Taken<T>>>,
 }
 
-impl<T> Default for Source<T> {
+impl<T> Default for SampleChannel<T> {
     fn default() -> Self {
         Self { state: Mutex::new(State { requests: None, latest: None }), published: Condvar::new() }
     }
 }
 
-impl<T> Source<T> {
+impl<T> SampleChannel<T> {
     /// Takes a sample for each request. Runs on the core.
     pub(crate) async fn serve(&self, take: impl AsyncFn() -> T) {
         let (sender, mut requests) = mpsc::channel(0);
@@ -83,13 +83,13 @@ mod tests {
 
     #[test]
     fn a_stuck_core_leaves_its_last_sample_and_one_request() {
-        let (source, count) = (Source::default(), Cell::new(0));
-        let mut core = pin!(source.serve(async || count.replace(count.get() + 1)));
+        let (channel, count) = (SampleChannel::default(), Cell::new(0));
+        let mut core = pin!(channel.serve(async || count.replace(count.get() + 1)));
         let mut run_core = || assert!(core.as_mut().now_or_never().is_none());
         let scrape = || {
             let now = Instant::now();
-            source.request(now);
-            source.wait(now, now).map(|taken| taken.sample)
+            channel.request(now);
+            channel.wait(now, now).map(|taken| taken.sample)
         };
         run_core();
         assert_eq!(scrape(), None);

@@ -32,7 +32,7 @@ use crate::visit::{On, Visit};
 
 const ELECTION_WAIT: Duration = Duration::from_millis(500);
 
-pub(super) struct Source {
+pub(super) struct TopicReader {
     console: Rc<Console>,
     pub(super) client: Client,
     /// With only the selected partitions.
@@ -72,7 +72,7 @@ pub(super) trait Fetch<T> {
     async fn round(&self, wants: &[Want], keep: Keep) -> Vec<Result<Read<T>, String>>;
 }
 
-impl Source {
+impl TopicReader {
     pub(super) async fn open(visit: &Visit, name: &str, query: &Query) -> Result<Self> {
         let (console, known) = (Rc::clone(&visit.console), visit.topic(name)?);
         visit.require(Operation::Read, On::Topic(name))?;
@@ -151,7 +151,7 @@ impl Source {
     }
 
     pub(super) const fn viewing<'a, V>(&'a self, view: &'a V) -> Viewing<'a, V> {
-        Viewing { source: self, view }
+        Viewing { reader: self, view }
     }
 
     async fn fetch(&self, wants: &[(&Want, &Extent)]) -> thalweg_client::Result<Held> {
@@ -197,7 +197,7 @@ impl AsRef<[u8]> for Held {
 }
 
 pub(super) struct Viewing<'a, V> {
-    source: &'a Source,
+    reader: &'a TopicReader,
     view: &'a V,
 }
 
@@ -209,16 +209,16 @@ impl<V: View> Fetch<V::Item> for Viewing<'_, V> {
 
 impl<V: View> Viewing<'_, V> {
     async fn read(&self, wants: &[Want], keep: Keep) -> Result<Vec<Result<Read<V::Item>, String>>, String> {
-        let Source { console, caller, extents, look, search, .. } = self.source;
+        let TopicReader { console, caller, extents, look, search, .. } = self.reader;
         let wants: Vec<_> = wants.iter().filter_map(|want| Some((want, extents.get(want.slot)?))).collect();
-        let fetched = Bytes::from_owner(self.source.fetch(&wants).await.map_err(|error| error.to_string())?);
+        let fetched = Bytes::from_owner(self.reader.fetch(&wants).await.map_err(|error| error.to_string())?);
         let span = |(want, extent): &(&Want, &Extent)| Span {
             partition: extent.partition,
             offsets: want.offsets.clone(),
             stable: extent.stable,
         };
 
-        let mut catalog = self.source.catalog.take();
+        let mut catalog = self.reader.catalog.take();
         catalog.thin_out();
         // Each turn adds to the catalog, which has an answer for every id once it is full.
         loop {
@@ -233,7 +233,7 @@ impl<V: View> Viewing<'_, V> {
             let sifted = console.decode(job, fetched.clone(), catalog.sources.clone()).await;
             match sifted.map_err(|failure| format!("a record is not decoded, because {failure}"))? {
                 Sifted::Reads(reads) => {
-                    self.source.catalog.replace(catalog);
+                    self.reader.catalog.replace(catalog);
                     return Ok(reads);
                 }
                 Sifted::Lacks(schemas) => {
