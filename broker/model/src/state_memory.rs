@@ -56,7 +56,7 @@ pub struct StateMemory {
     limit_bytes: usize,
     /// By kind, in the order of [`Kind::ALL`].
     used: [AtomicUsize; 5],
-    /// The number of [`Held`] values, by kind.
+    /// The number of [`StateCharge`] values, by kind.
     holders: [AtomicUsize; 5],
     refusals: AtomicU64,
 }
@@ -123,12 +123,12 @@ impl StateMemory {
 
 /// One object's charge against the budget, released on drop.
 #[derive(Debug, Default)]
-pub struct Held {
+pub struct StateCharge {
     of: Option<(Arc<StateMemory>, Kind)>,
     bytes: usize,
 }
 
-impl Held {
+impl StateCharge {
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -149,7 +149,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for StateCharge {
     fn drop(&mut self) {
         if let Some((memory, kind)) = &self.of
             && let Some(used) = memory.used.get(*kind as usize)
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn what_is_dropped_makes_room() {
         let memory = StateMemory::new(800);
-        let (mut groups, mut ids) = (Held::default(), Held::default());
+        let (mut groups, mut ids) = (StateCharge::default(), StateCharge::default());
         groups.set(&memory, Kind::Groups, 500);
         groups.set(&memory, Kind::Groups, 600);
         assert_eq!(memory.check(Kind::Groups, 1), Err(Full), "three quarters are taken");

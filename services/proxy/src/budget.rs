@@ -15,7 +15,7 @@ pub(crate) struct Budget {
 }
 
 /// Gives its part back when it is dropped.
-pub(crate) struct Held {
+pub(crate) struct BudgetPermit {
     used: Rc<Cell<usize>>,
     amount: usize,
 }
@@ -34,30 +34,30 @@ impl Budget {
     }
 
     /// The last taker may exceed the total, so that no amount is refused for ever.
-    pub(crate) fn take(&self, amount: usize) -> Result<Held> {
+    pub(crate) fn take(&self, amount: usize) -> Result<BudgetPermit> {
         self.take_if(self.used() < self.total, amount)
     }
 
     /// For a share of a larger budget. A taker may exceed it only while the others hold at most an eighth, so a steady
     /// flow of small amounts does not keep a large one out.
-    pub(crate) fn take_within(&self, amount: usize) -> Result<Held> {
+    pub(crate) fn take_within(&self, amount: usize) -> Result<BudgetPermit> {
         let fits = self.used() + amount <= self.total;
         let is_nearly_empty = self.used() <= self.total / 8;
         self.take_if(fits || is_nearly_empty, amount)
     }
 
-    fn take_if(&self, has_room: bool, amount: usize) -> Result<Held> {
+    fn take_if(&self, has_room: bool, amount: usize) -> Result<BudgetPermit> {
         if !has_room {
             return Err(
                 Code::Unavailable.because(format_args!("This node is at its limit for {}. Try again.", self.purpose))
             );
         }
         self.used.update(|used| used + amount);
-        Ok(Held { used: Rc::clone(&self.used), amount })
+        Ok(BudgetPermit { used: Rc::clone(&self.used), amount })
     }
 }
 
-impl Drop for Held {
+impl Drop for BudgetPermit {
     fn drop(&mut self) {
         self.used.update(|used| used - self.amount);
     }

@@ -77,10 +77,10 @@ pub struct WalPlaces {
 pub struct WalDirs {
     places: WalPlaces,
     /// By resolved path.
-    held: BTreeMap<PathBuf, Held>,
+    held: BTreeMap<PathBuf, LockedDir>,
 }
 
-struct Held {
+struct LockedDir {
     is_writable: bool,
     _lock: Lock,
 }
@@ -214,7 +214,7 @@ impl WalDirs {
         if !links_to(files.links, core, &log.dir) {
             files.link(core, &log.dir).await?;
         }
-        self.held.insert(log.dir.clone(), Held { is_writable: log.is_writable(), _lock: lock });
+        self.held.insert(log.dir.clone(), LockedDir { is_writable: log.is_writable(), _lock: lock });
         Ok(())
     }
 
@@ -279,7 +279,7 @@ impl WalDirs {
         let in_use = || WalDirError::InUse { core: core.to_path_buf(), log: copy.clone() };
         let lock = files.try_lock(&copy)?.ok_or_else(in_use)?;
         files.link(core, &copy).await?;
-        self.held.insert(copy, Held { is_writable: true, _lock: lock });
+        self.held.insert(copy, LockedDir { is_writable: true, _lock: lock });
         Ok(())
     }
 

@@ -75,7 +75,7 @@ impl Shared {
 }
 
 /// What a member has and has not said anything of, and as which of the record's deliveries.
-type Held = BTreeMap<Name, usize>;
+type OpenDeliveries = BTreeMap<Name, usize>;
 
 pub(crate) struct Reader<'a> {
     shared: &'a Shared,
@@ -83,12 +83,12 @@ pub(crate) struct Reader<'a> {
     id: u64,
     topic: Uuid,
     member: Option<Member>,
-    held: Held,
+    held: OpenDeliveries,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(shared: &'a Shared, bootstrap: &str, id: u64, topic: Uuid) -> Self {
-        Self { shared, bootstrap: bootstrap.to_owned(), id, topic, member: None, held: Held::new() }
+        Self { shared, bootstrap: bootstrap.to_owned(), id, topic, member: None, held: OpenDeliveries::new() }
     }
 
     /// Does one thing or another until told to stop.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
+use thalweg_model::state_memory::{Full, Kind, StateCharge, StateMemory};
 
 use super::ErrorCode;
 use super::classic::Group;
@@ -64,7 +64,7 @@ impl std::iter::Sum for Size {
 /// One group's charge against the budget.
 #[derive(Debug, Default)]
 pub(crate) struct Weight {
-    held: Held,
+    charge: StateCharge,
     /// The members' size at the last recount.
     members: Size,
     /// The classic members after the last event.
@@ -111,7 +111,7 @@ impl Group {
         // Each offset's tombstone repeats the id, and a deletion or an expiry builds all of them at once.
         let ids_bytes = self.id.len() * (1 + self.offsets.count() + self.pending.count());
         let bytes = GROUP_BYTES + ids_bytes + members_bytes + self.offsets.size_bytes() + self.pending.size_bytes();
-        self.weight.held.set(memory, Kind::Groups, bytes);
+        self.weight.charge.set(memory, Kind::Groups, bytes);
     }
 
     fn members_size(&self) -> Size {
@@ -162,7 +162,7 @@ impl GroupShard {
     /// GROUP_MAX_SIZE_REACHED. If the budget is exhausted, a group within its fair share gets the retriable
     /// COORDINATOR_NOT_AVAILABLE instead.
     pub(crate) fn check_memory(&self, id: &str, more_bytes: usize) -> Result<(), ErrorCode> {
-        let held_bytes = self.group(id).map_or(GROUP_BYTES + id.len(), |group| group.weight.held.bytes());
+        let held_bytes = self.group(id).map_or(GROUP_BYTES + id.len(), |group| group.weight.charge.bytes());
         self.cx.check_memory(held_bytes, more_bytes, ErrorCode::GroupMaxSizeReached)
     }
 
@@ -215,6 +215,6 @@ impl super::context::Context {
             return Ok(());
         }
         let more_bytes = Offsets::size_of_new(topic, metadata) + group.id.len();
-        self.check_memory(group.weight.held.bytes(), more_bytes, ErrorCode::InvalidCommitOffsetSize)
+        self.check_memory(group.weight.charge.bytes(), more_bytes, ErrorCode::InvalidCommitOffsetSize)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use thalweg_model::metadata::ForkNumber;
-use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
+use thalweg_model::state_memory::{Full, Kind, StateCharge, StateMemory};
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
@@ -101,7 +101,7 @@ pub struct ShareStateShard {
     pending: BTreeMap<AppendToken, Pending>,
     /// The budget that the state counts against.
     memory: Arc<StateMemory>,
-    held: Held,
+    charge: StateCharge,
     effects: Vec<Effect>,
 }
 
@@ -120,7 +120,7 @@ impl ShareStateShard {
             token_next: 0,
             pending: BTreeMap::new(),
             memory: StateMemory::new(usize::MAX),
-            held: Held::default(),
+            charge: StateCharge::default(),
             effects: Vec::new(),
         }
     }
@@ -452,7 +452,7 @@ impl ShareStateShard {
     /// Updates the memory accounting.
     pub(super) fn take_stock(&mut self) {
         let size_bytes = self.durable.size_bytes() + self.current.size_bytes();
-        self.held.set(&self.memory, Kind::ShareGroups, size_bytes);
+        self.charge.set(&self.memory, Kind::ShareGroups, size_bytes);
     }
 
     pub(super) fn finish(&mut self) -> Vec<Effect> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use thalweg_model::metadata::ForkNumber;
-use thalweg_model::state_memory::{Held, Kind, StateMemory};
+use thalweg_model::state_memory::{Kind, StateCharge, StateMemory};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
 use super::delayed::Connection;
@@ -186,7 +186,7 @@ pub(super) struct Transaction {
     pub(super) without_aborts: EpochsWithoutAborts,
     /// The newest connection of a producer that keeps its epoch.
     pub(super) newest_connection: Option<Connection>,
-    held: Held,
+    charge: StateCharge,
 }
 
 impl Transaction {
@@ -203,13 +203,13 @@ impl Transaction {
             inherited: false,
             abandoned: false,
             newest_connection: None,
-            held: Held::default(),
+            charge: StateCharge::default(),
         }
     }
 
     /// Updates the memory accounting.
     pub(super) fn weigh(&mut self, memory: &Arc<StateMemory>) {
         let partitions = self.current.partitions.iter().map(size_of_partition);
-        self.held.set(memory, Kind::Transactions, size_of_id(&self.id) + partitions.sum::<usize>());
+        self.charge.set(memory, Kind::Transactions, size_of_id(&self.id) + partitions.sum::<usize>());
     }
 }

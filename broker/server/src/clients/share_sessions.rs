@@ -11,7 +11,7 @@ use indexmap::IndexSet;
 use thalweg_model::CoreId;
 use thalweg_model::lending::{Slot, Slots};
 use thalweg_model::limits::SHARE_SESSION_PARTITIONS_MAX;
-use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
+use thalweg_model::state_memory::{Full, Kind, StateCharge, StateMemory};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
@@ -52,7 +52,7 @@ struct Session {
     /// The connection that opened the session. The session ends when it closes.
     connection: ConnectionName,
     used: Instant,
-    held: Held,
+    charge: StateCharge,
     /// A session that replaces this one takes the slot over.
     slot: Rc<Slot>,
 }
@@ -88,8 +88,8 @@ impl ShareSessions {
                 Rc::new(self.slots.take().ok_or(ErrorCode::ShareSessionLimitReached)?)
             }
         };
-        let (partitions, held) = (IndexSet::new(), Held::default());
-        let mut session = Session { epoch: INITIAL_EPOCH + 1, partitions, connection, used: now, held, slot };
+        let (partitions, charge) = (IndexSet::new(), StateCharge::default());
+        let mut session = Session { epoch: INITIAL_EPOCH + 1, partitions, connection, used: now, charge, slot };
         session.add(named, &self.memory)?;
         self.sessions.insert(member.clone(), session);
         Ok(())
@@ -152,14 +152,14 @@ impl Session {
         }
         let new = named.iter().filter(|partition| !self.partitions.contains(*partition)).count();
         let size_bytes = SESSION_BYTES + PARTITION_BYTES * (self.partitions.len() + new);
-        let more_bytes = size_bytes.saturating_sub(self.held.bytes());
+        let more_bytes = size_bytes.saturating_sub(self.charge.bytes());
         memory.check(Kind::Sessions, more_bytes).map_err(|Full| ErrorCode::ShareSessionLimitReached)?;
         self.partitions.extend(named.iter().copied());
         // Repeated and forgotten partitions leave capacity that is not counted.
         if self.partitions.len() * 3 < self.partitions.capacity() {
             self.partitions.shrink_to_fit();
         }
-        self.held.set(memory, Kind::Sessions, size_bytes);
+        self.charge.set(memory, Kind::Sessions, size_bytes);
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! State memory of idempotent producers and share-partitions. It changes with every batch, so cores count it
 //! periodically.
 
-use thalweg_model::state_memory::{Held, Kind};
+use thalweg_model::state_memory::{Kind, StateCharge};
 use thalweg_storage::log::producers::ProducerEntry;
 
 use super::Core;
@@ -18,8 +18,8 @@ const RUN_BYTES: usize = 96;
 /// The result of the last count.
 #[derive(Debug, Default)]
 pub(crate) struct Counted {
-    producers: Held,
-    shares: Held,
+    producers: StateCharge,
+    shares: StateCharge,
 }
 
 impl Counted {

@@ -154,7 +154,7 @@ impl TopicReader {
         Viewing { reader: self, view }
     }
 
-    async fn fetch(&self, wants: &[(&Want, &Extent)]) -> thalweg_client::Result<Held> {
+    async fn fetch(&self, wants: &[(&Want, &Extent)]) -> thalweg_client::Result<BudgetedResponse> {
         let connection =
             self.client.connection(To::Node(wants.first().map_or(-1, |(_, extent)| extent.leader))).await?;
         // A throttled visitor must not hold a place.
@@ -163,7 +163,7 @@ impl TopicReader {
 
         let response = connection.fetch(&self.request(wants), FETCH_VERSION).await?;
         check("cannot fetch", response.view()?.error_code)?;
-        Ok(Held { response, _place: place.ok() })
+        Ok(BudgetedResponse { response, _place: place.ok() })
     }
 
     fn request(&self, wants: &[(&Want, &Extent)]) -> FetchRequest {
@@ -185,12 +185,12 @@ impl TopicReader {
 }
 
 /// A response, which counts against the budget until its decoder is done.
-struct Held {
+struct BudgetedResponse {
     response: Fetched,
     _place: Option<OwnedSemaphorePermit>,
 }
 
-impl AsRef<[u8]> for Held {
+impl AsRef<[u8]> for BudgetedResponse {
     fn as_ref(&self) -> &[u8] {
         self.response.frame()
     }

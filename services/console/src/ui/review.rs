@@ -17,18 +17,18 @@ pub(crate) struct Review {
     confirmed: Option<Confirmed>,
     /// Of all that the plan depends on so far.
     digest: RefCell<Digest>,
-    held: RefCell<Held>,
+    held: RefCell<ReviewedOffsets>,
 }
 
 #[derive(Default)]
 struct Confirmed {
     digest: String,
-    held: Held,
+    held: ReviewedOffsets,
 }
 
 /// Offsets that move while a person reads.
 #[derive(Default)]
-struct Held {
+struct ReviewedOffsets {
     /// The digest of the topics and partitions that they belong to.
     of: String,
     offsets: Vec<i64>,
@@ -77,7 +77,8 @@ impl Review {
         }
 
         self.depends_on(&offsets);
-        let earlier = self.held.replace(Held { of, offsets: offsets.into_iter().map(|offset| *offset).collect() });
+        let earlier =
+            self.held.replace(ReviewedOffsets { of, offsets: offsets.into_iter().map(|offset| *offset).collect() });
         assert!(earlier.of.is_empty(), "a plan holds its offsets in one list");
     }
 
@@ -104,7 +105,7 @@ fn parse(field: &str) -> Option<(i64, Confirmed)> {
     let digest = parts.next()?.to_owned();
     let of = parts.next()?.to_owned();
     let offsets = parts.next()?.split_terminator(',').map(number).collect::<Option<_>>()?;
-    Some((now_ms, Confirmed { digest, held: Held { of, offsets } }))
+    Some((now_ms, Confirmed { digest, held: ReviewedOffsets { of, offsets } }))
 }
 
 #[cfg(test)]

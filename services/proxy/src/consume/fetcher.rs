@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use super::access::Access;
 use super::routing::PAUSE;
 use super::unpack::Unpacker;
-use crate::budget::Held;
+use crate::budget::BudgetPermit;
 use crate::error::{Error, Result};
 use crate::limits::RETRYING_TIME_MAX;
 
@@ -45,7 +45,7 @@ pub(super) enum Fetch {
 
 pub(super) struct Response {
     pub(super) fetched: Arc<Fetched>,
-    _memory: Held,
+    _memory: BudgetPermit,
 }
 
 /// The budget's refusal.

@@ -18,7 +18,7 @@ use super::membership::Membership;
 use super::pages::Pages;
 use super::reader::{Found, Reader};
 use super::{ConsumedPartition, Positions, by_topic, is_being_restored};
-use crate::budget::Held;
+use crate::budget::BudgetPermit;
 use crate::error::{Code, Error, Result};
 use crate::formats::Format;
 use crate::http::Offered;
@@ -42,7 +42,7 @@ pub(super) struct Instance {
     pub(super) bell: Rc<Notify>,
     /// The lock is released during a wait for records or for a rebalance.
     state: Mutex<State>,
-    _place: Held,
+    _place: BudgetPermit,
 }
 
 pub(super) struct State {
@@ -92,7 +92,7 @@ pub(super) fn absent() -> Error {
 }
 
 impl Instance {
-    pub(super) fn new(group: &str, settings: Settings, reader: Reader, topic_partition: Held) -> Self {
+    pub(super) fn new(group: &str, settings: Settings, reader: Reader, topic_partition: BudgetPermit) -> Self {
         let pages = Pages::new(settings.birth);
         Self {
             group: group.to_owned(),

@@ -18,7 +18,7 @@ use super::commits::committed_positions;
 use super::instance::{Instance, Standing};
 use super::reader::check_partition_count;
 use super::{ConsumedPartition, is_being_restored};
-use crate::budget::Held;
+use crate::budget::BudgetPermit;
 use crate::error::{Code, Error, Result, retrying};
 use crate::limits::{INSTANCE_PARTITIONS_MAX, RETRY_PAUSE};
 
@@ -39,7 +39,7 @@ pub(super) struct Subscription {
     pub(super) wanted: Wanted,
     /// A hash of the topics or the pattern.
     pub(super) digest: u64,
-    pub(super) _memory: Held,
+    pub(super) _memory: BudgetPermit,
 }
 
 /// The task leaves the group when this is dropped.

@@ -23,7 +23,7 @@ use super::routing::Routing;
 use super::unpack::{Room, UnpackGuard, Unpacked, Wish};
 use super::{ConsumedPartition, Positions};
 use crate::Proxy;
-use crate::budget::Held;
+use crate::budget::BudgetPermit;
 use crate::error::{Code, Error, Result};
 use crate::limits::{INSTANCE_PARTITIONS_MAX, RETRYING_TIME_MAX};
 
@@ -42,7 +42,7 @@ pub(super) struct Reader {
     guard: usize,
     /// The reason why some partition cannot be read, and the start of that.
     hindrance: Option<(Error, Instant)>,
-    memory: Option<Held>,
+    memory: Option<BudgetPermit>,
 }
 
 /// A page while it is filled.

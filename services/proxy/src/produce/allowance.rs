@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use uuid::Uuid;
 
-use crate::budget::{Budget, Held};
+use crate::budget::{Budget, BudgetPermit};
 use crate::error::{Code, Result};
 
 pub(super) struct Allowance {
@@ -39,7 +39,7 @@ impl Allowance {
         }
     }
 
-    pub(super) fn take(&self, topic: Uuid, bytes: usize) -> Result<[Held; 2]> {
+    pub(super) fn take(&self, topic: Uuid, bytes: usize) -> Result<[BudgetPermit; 2]> {
         check_request_size(bytes, self.node_bytes)?;
 
         let purpose = "one user's unwritten records of a topic (thalweg.proxy.memory.bytes)";

@@ -13,7 +13,7 @@ pub(crate) mod v3;
 use self::allowance::check_request_size;
 use self::destination::Destination;
 pub(crate) use self::producers::Producers;
-use crate::budget::Held;
+use crate::budget::BudgetPermit;
 use crate::error::Result;
 use crate::http::{Call, Reservation};
 
@@ -42,7 +42,7 @@ impl Record {
 
 /// Pays for the conversion of a request's text, before its records and headers are built. The amount must be dropped
 /// before [`Destination::store`], which pays for the result.
-fn pay_for_conversion(call: &Call, records_and_headers: usize, text_bytes: usize) -> Result<Held> {
+fn pay_for_conversion(call: &Call, records_and_headers: usize, text_bytes: usize) -> Result<BudgetPermit> {
     let budget = &call.proxy.unwritten;
     let overhead_bytes = records_and_headers * OVERHEAD_BYTES;
     check_request_size(overhead_bytes, budget.total())?;

@@ -92,7 +92,7 @@ pub(crate) struct ReadCache {
     /// The part of the budget that the cache has grown to.
     grown_bytes: Cell<usize>,
     grown_at: Cell<TimestampMs>,
-    held: RefCell<Held>,
+    held: RefCell<CachedWindows>,
     pub(super) loads: Loads,
     /// The sizes of batches that a read left unread for lack of memory, by the offset that it wanted.
     large_batches: RefCell<BTreeMap<Key, usize>>,
@@ -101,7 +101,7 @@ pub(crate) struct ReadCache {
 pub(super) type Key = (GroupId, KafkaOffset);
 
 #[derive(Default)]
-struct Held {
+struct CachedWindows {
     /// Windows by first offset, each with its last use.
     windows: BTreeMap<Key, (Window, Use)>,
     by_use: BTreeMap<Use, Key>,
@@ -235,7 +235,7 @@ impl ReadCache {
     }
 }
 
-impl Held {
+impl CachedWindows {
     /// The group's last window that starts at or before `offset` and satisfies `wanted`.
     fn last_from(&self, group: GroupId, offset: KafkaOffset, wanted: impl Fn(&Window) -> bool) -> Option<&Window> {
         let before = self.windows.range((group, KafkaOffset(i64::MIN))..=(group, offset));

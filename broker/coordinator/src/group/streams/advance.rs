@@ -229,8 +229,8 @@ fn step(draft: &mut Draft, id: &StrBytes, owned: Option<&TaskSet>, delayed: bool
         return Ok(());
     }
     let target = if delayed { Rc::default() } else { draft.group.target_of(id) };
-    let held = draft.group.held(&member);
-    let situation = Situation { target_epoch, target: &target, owned, held: &held };
+    let blocking = draft.group.blocking(&member);
+    let situation = Situation { target_epoch, target: &target, owned, blocking: &blocking };
     let next = reconcile(&member.current, &situation)?;
     if next != member.current {
         draft.write(StreamsRecord::Current(id.clone(), Some(next)));

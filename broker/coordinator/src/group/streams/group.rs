@@ -75,7 +75,7 @@ pub(crate) struct Soft {
 
 /// The task ownership that can block one member's assignment.
 #[derive(Debug, Default)]
-pub(crate) struct Held<'a> {
+pub(crate) struct BlockingTasks<'a> {
     /// Active tasks of any member, including those pending revocation.
     active: HashSet<(&'a StrBytes, i32)>,
     /// Tasks that other members of the same process hold in any role. Their local state is in use.
@@ -84,7 +84,7 @@ pub(crate) struct Held<'a> {
     copies: HashSet<(&'a StrBytes, i32)>,
 }
 
-impl Held<'_> {
+impl BlockingTasks<'_> {
     /// Whether the member can take the task as active. Its own standby can be promoted.
     pub(crate) fn is_free(&self, subtopology: &StrBytes, partition: i32) -> bool {
         let task = (subtopology, partition);
@@ -129,25 +129,25 @@ impl StreamsGroup {
         self.target.get(member.as_bytes()).cloned().unwrap_or_default()
     }
 
-    pub(crate) fn held(&self, by: &Member) -> Held<'_> {
-        let mut held = Held::default();
+    pub(crate) fn blocking(&self, by: &Member) -> BlockingTasks<'_> {
+        let mut blocking = BlockingTasks::default();
         for member in self.members.values() {
             let mine = member.metadata.process_id == by.metadata.process_id;
             let other = mine && member.id != by.id;
             for tasks in [&member.current.assigned, &member.current.revoking] {
                 for (id, partitions) in &tasks.active {
                     let active = partitions.keys().map(|partition| (id, *partition));
-                    held.active.extend(active.clone());
-                    held.by_others.extend(active.filter(|_| other));
+                    blocking.active.extend(active.clone());
+                    blocking.by_others.extend(active.filter(|_| other));
                 }
                 for (id, partitions) in tasks.standby.iter().chain(&tasks.warmup).filter(|_| mine) {
                     let copies = partitions.iter().map(|partition| (id, *partition));
-                    held.copies.extend(copies.clone());
-                    held.by_others.extend(copies.filter(|_| other));
+                    blocking.copies.extend(copies.clone());
+                    blocking.by_others.extend(copies.filter(|_| other));
                 }
             }
         }
-        held
+        blocking
     }
 
     /// Whether the group reads the topic. An empty group reads none.

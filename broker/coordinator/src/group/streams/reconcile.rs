@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::StrBytes;
 
-use super::group::Held;
+use super::group::BlockingTasks;
 use super::member::{CurrentTasks, MemberState};
 use super::tasks::{EpochTasks, GivenTasks, TaskSet, Tasks};
 use crate::group::consumer::Refusal;
@@ -17,7 +17,7 @@ pub(crate) struct Situation<'a> {
     pub(crate) target: &'a TaskSet,
     /// The owned tasks, if the request reports them.
     pub(crate) owned: Option<&'a TaskSet>,
-    pub(crate) held: &'a Held<'a>,
+    pub(crate) blocking: &'a BlockingTasks<'a>,
 }
 
 /// Returns the member's next assignment, or the current one if it cannot advance.
@@ -123,7 +123,7 @@ impl Situation<'_> {
                 into.active.entry(id.clone()).or_default().insert(*partition, *since);
             }
             for partition in target.iter().filter(|partition| !assigned.contains_key(*partition)) {
-                if self.held.is_free(id, *partition) {
+                if self.blocking.is_free(id, *partition) {
                     difference.added.active.entry(id.clone()).or_default().insert(*partition, self.target_epoch);
                 } else {
                     difference.waits = true;
@@ -146,7 +146,7 @@ impl Situation<'_> {
                 copies.of(into).entry(id.clone()).or_default().insert(*partition);
             }
             for partition in target.difference(assigned) {
-                if self.held.is_free_for_copy(id, *partition) {
+                if self.blocking.is_free_for_copy(id, *partition) {
                     copies.of(&mut difference.added).entry(id.clone()).or_default().insert(*partition);
                 } else {
                     difference.waits = true;

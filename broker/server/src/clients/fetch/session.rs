@@ -15,7 +15,7 @@ use rustc_hash::FxHashMap;
 use thalweg_model::CoreId;
 use thalweg_model::lending::{Slot, Slots};
 use thalweg_model::security::Principal;
-use thalweg_model::state_memory::{Held, Kind, StateMemory};
+use thalweg_model::state_memory::{Kind, StateCharge, StateMemory};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
@@ -68,7 +68,7 @@ pub struct Session {
     epoch: i32,
     by_id: bool,
     used: Instant,
-    held: Held,
+    charge: StateCharge,
     _slot: Slot,
 }
 
@@ -123,10 +123,10 @@ impl FetchSessions {
         let Some(_slot) = self.make_room(size_bytes, now) else { return Mode::Full };
         let id = self.next_id;
         self.next_id = self.next_id.checked_add(self.step).unwrap_or(self.first_id);
-        let (epoch, mut held) = (INITIAL_EPOCH + 1, Held::default());
-        held.set(&self.memory, Kind::Sessions, size_bytes);
+        let (epoch, mut charge) = (INITIAL_EPOCH + 1, StateCharge::default());
+        charge.set(&self.memory, Kind::Sessions, size_bytes);
         self.sessions
-            .insert(id, Session { partitions: Rc::clone(partitions), inputs, epoch, by_id, used: now, held, _slot });
+            .insert(id, Session { partitions: Rc::clone(partitions), inputs, epoch, by_id, used: now, charge, _slot });
         Mode::Created(id)
     }
 
@@ -167,12 +167,12 @@ impl FetchSessions {
     /// Puts a session back for the request after this one, or closes it if it has outgrown the memory.
     pub fn check_in(&mut self, id: i32, mut session: Session, now: Instant) -> Result<(), ErrorCode> {
         let size_bytes = SESSION_BYTES + PARTITION_BYTES * session.partitions.borrow().count();
-        let more_bytes = size_bytes.saturating_sub(session.held.bytes());
+        let more_bytes = size_bytes.saturating_sub(session.charge.bytes());
         if more_bytes > 0 && !self.memory.has_room(Kind::Sessions, more_bytes) {
             // The client falls back to a full fetch.
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
-        session.held.set(&self.memory, Kind::Sessions, size_bytes);
+        session.charge.set(&self.memory, Kind::Sessions, size_bytes);
         session.used = now;
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         self.sessions.insert(id, session);

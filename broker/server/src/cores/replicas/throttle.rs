@@ -34,13 +34,13 @@ impl Default for Recovery {
 /// The deferred appends of throttled groups, in arrival order. One task per group passes them to Raft.
 #[derive(Default)]
 pub(crate) struct HeldAppends {
-    by_group: RefCell<HashMap<GroupId, Held>>,
+    by_group: RefCell<HashMap<GroupId, DeferredAppends>>,
     /// Of all groups.
     size_bytes: Cell<usize>,
 }
 
 #[derive(Default)]
-struct Held {
+struct DeferredAppends {
     waiting: VecDeque<PeerMessage>,
     bytes: usize,
     /// The index of the last deferred entry.
@@ -59,7 +59,7 @@ impl HeldAppends {
     /// Opens a group's queue. Its task keeps the first append, whose entries end at `last`.
     pub(crate) fn begin(&self, group: GroupId, last: RaftIndex, first: &PeerMessage) {
         self.size_bytes.update(|all| all + data_bytes(first));
-        self.by_group.borrow_mut().insert(group, Held { waiting: VecDeque::new(), bytes: 0, last });
+        self.by_group.borrow_mut().insert(group, DeferredAppends { waiting: VecDeque::new(), bytes: 0, last });
     }
 
     /// Adds to an open queue. Drops retransmissions, and appends above the limit. Raft resends the latter.

@@ -53,7 +53,7 @@ struct Process {
     /// Members in ascending order of task count.
     by_count: BTreeSet<(usize, StrBytes)>,
     tasks: usize,
-    held: BTreeSet<TaskId>,
+    blocking: BTreeSet<TaskId>,
 }
 
 /// Tasks per member, as the bits of an `f64`. Non-negative floats sort like their bits.
@@ -86,7 +86,7 @@ impl Process {
         *count += 1;
         self.by_count.insert((*count, member.clone()));
         self.tasks += 1;
-        self.held.insert(task);
+        self.blocking.insert(task);
         *count
     }
 }
@@ -261,7 +261,7 @@ impl<'a> State<'a> {
     fn standby_for(&self, task: &TaskId, fits: impl Fn(&StrBytes) -> bool) -> Option<StrBytes> {
         let has_room = |member: &StrBytes| self.count(member) < self.quota.share;
         let lacks = |member: &StrBytes| {
-            fits(member) && self.process_of(member).is_some_and(|process| !process.held.contains(task))
+            fits(member) && self.process_of(member).is_some_and(|process| !process.blocking.contains(task))
         };
         let ran = self.active_before.get(task).filter(|member| has_room(member) && lacks(member));
         ran.cloned().or_else(|| self.lightest_with_copy(task, lacks).filter(has_room))
@@ -269,7 +269,7 @@ impl<'a> State<'a> {
 
     /// The least loaded member of the least loaded process. Skips processes that hold the task `without`.
     fn lightest(&self, without: Option<&TaskId>) -> Option<StrBytes> {
-        let fits = |process: &&Process| without.is_none_or(|task| !process.held.contains(task));
+        let fits = |process: &&Process| without.is_none_or(|task| !process.blocking.contains(task));
         let mut by_load = self.by_load.iter().filter_map(|(_, id)| self.processes.get(id));
         by_load.find(fits)?.lightest_member()
     }

@@ -107,7 +107,7 @@ impl State<'_> {
 
     /// The least loaded member of the first process without the task, if it is below its quota.
     fn lightest_of(&self, processes: &BTreeSet<(Load, StrBytes)>, task: &TaskId) -> Option<(Load, StrBytes)> {
-        let lacks = |process: &&Process| !process.held.contains(task);
+        let lacks = |process: &&Process| !process.blocking.contains(task);
         let with_load = |(load, id): &(Load, StrBytes)| Some((*load, self.processes.get(id).filter(lacks)?));
         let (load, process) = processes.iter().find_map(with_load)?;
         let member = process.lightest_member().filter(|member| self.count(member) < self.quota.share)?;

@@ -75,7 +75,7 @@ struct Judged {
 }
 
 /// The parts that stay behind, each with the one in trouble.
-type Held = BTreeMap<Part, Part>;
+type HeldParts = BTreeMap<Part, Part>;
 
 impl Cuts {
     pub(super) fn new(stored: Option<Cut>) -> Self {
@@ -291,8 +291,8 @@ impl Cuts {
     }
 
     /// Adds the parts that must stay with the ones in trouble.
-    fn spread(&self, pending: &Pending, judged: &Judged, components: &Components) -> Held {
-        let mut held = Held::new();
+    fn spread(&self, pending: &Pending, judged: &Judged, components: &Components) -> HeldParts {
+        let mut held = HeldParts::new();
         let mut fresh: Vec<(Part, Part)> = judged.culprits.keys().map(|part| (part.clone(), part.clone())).collect();
         held.extend(fresh.clone());
         while !fresh.is_empty() {
@@ -309,7 +309,7 @@ impl Cuts {
     }
 
     /// The parts with a group that may have committed results of records which a held topic's cut lacks.
-    fn readers_beyond(&self, pending: &Pending, held: &Held, components: &Components) -> Vec<(Part, Part)> {
+    fn readers_beyond(&self, pending: &Pending, held: &HeldParts, components: &Components) -> Vec<(Part, Part)> {
         let stable_end = |topic: &str, index: i32| {
             let bounds = self.cut.as_ref()?.topics.get(topic)?.partitions.get(usize::try_from(index).ok()?)?;
             Some(bounds.end.stable)
@@ -334,7 +334,7 @@ impl Cuts {
         readers
     }
 
-    fn note_holds(&mut self, view: &View, pending: &Pending, judged: &Judged, held: &Held) {
+    fn note_holds(&mut self, view: &View, pending: &Pending, judged: &Judged, held: &HeldParts) {
         self.is_any_held = !held.is_empty();
         self.silent_coordinators.clone_from(&pending.offer.silent_coordinators);
 
@@ -358,7 +358,14 @@ impl Cuts {
     }
 
     /// `next_at` is the time of the offer after this one.
-    fn advance(&mut self, view: &View, pending: &Pending, mut judged: Judged, held: &Held, next_at: Option<Instant>) {
+    fn advance(
+        &mut self,
+        view: &View,
+        pending: &Pending,
+        mut judged: Judged,
+        held: &HeldParts,
+        next_at: Option<Instant>,
+    ) {
         judged.ready.retain(|part, _| !held.contains_key(part));
         let is_newest = pending.number > self.newest;
         if judged.ready.is_empty() && !is_newest {
@@ -414,7 +421,7 @@ impl Cuts {
         self.cut = Some(Rc::new(cut));
     }
 
-    fn note_reached(&mut self, cut: &Cut, pending: &Pending, judged: &Judged, held: &Held) {
+    fn note_reached(&mut self, cut: &Cut, pending: &Pending, judged: &Judged, held: &HeldParts) {
         let mut behind = Vec::new();
         for part in self.reached.keys().chain(held.keys()) {
             let Part::Group(name) = part else { continue };
@@ -443,8 +450,8 @@ fn copied_again(cut: &Cut, judged: &Judged) -> Vec<String> {
 }
 
 /// Without the ties, any commit may span all parts.
-fn hold_all(judged: &Judged) -> Held {
-    let Some(first) = judged.culprits.keys().next() else { return Held::new() };
+fn hold_all(judged: &Judged) -> HeldParts {
+    let Some(first) = judged.culprits.keys().next() else { return HeldParts::new() };
     let ready = judged.ready.keys().map(|part| (part.clone(), first.clone()));
     ready.chain(judged.culprits.keys().map(|part| (part.clone(), part.clone()))).collect()
 }

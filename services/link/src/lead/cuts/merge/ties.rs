@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use thalweg_messages::link::{Cut, Offer, Stage, Tie, TieLog};
 
-use super::{Cuts, Held, Judged, Pending, Trouble};
+use super::{Cuts, HeldParts, Judged, Pending, Trouble};
 use crate::status::View;
 use crate::ties::{self, Components, Part, parts_of, tie_of};
 
@@ -92,7 +92,7 @@ impl Cuts {
         log
     }
 
-    pub(super) fn adopt_ties(&mut self, cut: &mut Cut, view: &View, pending: &Pending, held: &Held) {
+    pub(super) fn adopt_ties(&mut self, cut: &mut Cut, view: &View, pending: &Pending, held: &HeldParts) {
         let is_held = |part: &Part| held.contains_key(part);
         let history = pending.offer.history.clone().unwrap_or_default();
         let known: Vec<&Tie> = cut.ties.iter().chain(&pending.offer.ties).chain(&history.ties).collect();
