@@ -28,7 +28,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{Room, Steps};
+use crate::limits::{DecodeBudget, Steps};
 pub use conversions::Conversions;
 pub use error::{Error, Result};
 use input::Column;
@@ -216,27 +216,27 @@ impl Schema {
 
     /// A payload as plain JSON: exact numbers and decimals, times in RFC 3339, bytes in base64.
     pub fn decode(&self, framed: &Framed<'_>) -> Result<Json> {
-        self.decode_within(framed, Room::UNLIMITED)
+        self.decode_within(framed, DecodeBudget::UNLIMITED)
     }
 
     /// For a process that must outlive any payload.
-    pub fn decode_within(&self, framed: &Framed<'_>, mut room: Room) -> Result<Json> {
+    pub fn decode_within(&self, framed: &Framed<'_>, mut budget: DecodeBudget) -> Result<Json> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::decode(avro, framed.payload(), room),
-            Parsed::Protobuf(protobuf) => protobuf.decode(framed.message()?, room),
-            Parsed::Json(_) => {
-                room.take(framed.payload().len() * Room::TEXT_FACTOR).and_then(|()| json_payload(framed.payload()))
-            }
+            Parsed::Avro(avro) => avro::decode(avro, framed.payload(), budget),
+            Parsed::Protobuf(protobuf) => protobuf.decode(framed.message()?, budget),
+            Parsed::Json(_) => budget
+                .take(framed.payload().len() * DecodeBudget::TEXT_FACTOR)
+                .and_then(|()| json_payload(framed.payload())),
         }
     }
 
     /// A payload in the JSON that its format specifies. Avro names each union's branch, and has one character for each
     /// byte. Protobuf has lowerCamelCase, and 64-bit numbers as strings.
-    pub fn decode_standard(&self, framed: &Framed<'_>, room: Room) -> Result<Json> {
+    pub fn decode_standard(&self, framed: &Framed<'_>, budget: DecodeBudget) -> Result<Json> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::decode_standard(avro, framed.payload(), room),
-            Parsed::Protobuf(protobuf) => protobuf.decode_standard(framed.message()?, room),
-            Parsed::Json(_) => self.decode_within(framed, room),
+            Parsed::Avro(avro) => avro::decode_standard(avro, framed.payload(), budget),
+            Parsed::Protobuf(protobuf) => protobuf.decode_standard(framed.message()?, budget),
+            Parsed::Json(_) => self.decode_within(framed, budget),
         }
     }
 
@@ -249,21 +249,21 @@ impl Schema {
     }
 
     /// One member of the decoded payload, several times faster. After `None`, only decoding can tell.
-    pub fn decode_member(&self, framed: &Framed<'_>, name: &str, room: Room) -> Option<Json> {
+    pub fn decode_member(&self, framed: &Framed<'_>, name: &str, budget: DecodeBudget) -> Option<Json> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::decode_field(avro, framed.payload(), name, room),
-            Parsed::Protobuf(protobuf) => protobuf.decode_field(framed.message().ok()?, name, room),
+            Parsed::Avro(avro) => avro::decode_field(avro, framed.payload(), name, budget),
+            Parsed::Protobuf(protobuf) => protobuf.decode_field(framed.message().ok()?, name, budget),
             Parsed::Json(_) => None,
         }
     }
 
     /// Calls the listener with each name and each scalar of the decoded payload, several times faster. It may also
     /// hear a value that a later one replaces.
-    pub fn each_word(&self, framed: &Framed<'_>, room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
+    pub fn each_word(&self, framed: &Framed<'_>, budget: DecodeBudget, listener: &mut dyn FnMut(&str)) -> Result<()> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::each_word(avro, framed.payload(), room, listener),
-            Parsed::Protobuf(protobuf) => protobuf.each_word(framed.message()?, room, listener),
-            Parsed::Json(_) => self.decode_within(framed, room).map(|json| json.tell(listener)),
+            Parsed::Avro(avro) => avro::each_word(avro, framed.payload(), budget, listener),
+            Parsed::Protobuf(protobuf) => protobuf.each_word(framed.message()?, budget, listener),
+            Parsed::Json(_) => self.decode_within(framed, budget).map(|json| json.tell(listener)),
         }
     }
 

@@ -79,9 +79,9 @@ impl Walk {
 
 /// The memory that a decoded payload may take, by estimate. Names and defaults can make it a million times larger.
 #[derive(Clone, Copy, Debug)]
-pub struct Room(pub usize);
+pub struct DecodeBudget(pub usize);
 
-impl Room {
+impl DecodeBudget {
     pub const UNLIMITED: Self = Self(usize::MAX);
     /// For one value in a tree of JSON, for each byte of JSON's text, and for each byte of a Protobuf message.
     pub(crate) const VALUE_BYTES: usize = 128;

@@ -10,7 +10,7 @@ use indexmap::IndexMap;
 
 use crate::error::misfit;
 use crate::json::Json;
-use crate::limits::Room;
+use crate::limits::DecodeBudget;
 use crate::wire::{Framed, MessagePath, SchemaKey};
 use crate::{Error, Parsed, Result, Schema, avro};
 
@@ -141,8 +141,8 @@ impl FromStr for Origin {
 
 impl Schema {
     /// `value` is the decoded payload.
-    pub fn origin(&self, framed: &Framed<'_>, value: &Json, room: Room) -> Result<Origin> {
-        let origin = self.choices(framed, room)?;
+    pub fn origin(&self, framed: &Framed<'_>, value: &Json, budget: DecodeBudget) -> Result<Origin> {
+        let origin = self.choices(framed, budget)?;
         let mut body = Vec::new();
         framed.put_body(self.format(), &mut body);
 
@@ -175,7 +175,9 @@ impl Schema {
     fn is_encoding_of(&self, body: &[u8], value: &Json, origin: &Origin, message: Option<&str>) -> bool {
         let framed = Framed::from_body(origin.key, body);
         let has_same_choices = match &self.parsed {
-            Parsed::Avro(avro) => avro::branches(avro, body, Room::UNLIMITED).is_ok_and(|own| own == origin.branches),
+            Parsed::Avro(avro) => {
+                avro::branches(avro, body, DecodeBudget::UNLIMITED).is_ok_and(|own| own == origin.branches)
+            }
             Parsed::Protobuf(protobuf) => framed
                 .message()
                 .is_ok_and(|(own, _)| protobuf.path_of(message).is_ok_and(|path| own.indexes().eq(path))),
@@ -184,12 +186,12 @@ impl Schema {
         has_same_choices && self.check(&framed).is_ok() && self.decode(&framed).is_ok_and(|own| own.is_exactly(value))
     }
 
-    fn choices(&self, framed: &Framed<'_>, room: Room) -> Result<Origin> {
+    fn choices(&self, framed: &Framed<'_>, budget: DecodeBudget) -> Result<Origin> {
         let mut origin = Origin { checksum: Some(self.checksum), ..Origin::of(framed.key) };
         match &self.parsed {
             Parsed::Avro(avro) => {
                 origin.record = avro.record_name().map(str::to_owned);
-                origin.branches = avro::branches(avro, framed.payload(), room)?;
+                origin.branches = avro::branches(avro, framed.payload(), budget)?;
             }
             Parsed::Protobuf(protobuf) => {
                 let (path, _) = framed.message()?;

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::error::misfit;
-use crate::limits::{COLUMN_DEPTH_MAX, COLUMNS_MAX, Room};
+use crate::limits::{COLUMN_DEPTH_MAX, COLUMNS_MAX, DecodeBudget};
 use crate::wire::Framed;
 use crate::{Parsed, Result, Schema, avro, json_schema, protobuf};
 
@@ -219,12 +219,12 @@ impl Schema {
     }
 
     /// A payload as a value of the reader's type.
-    pub fn decode_typed<'a>(&'a self, reader: &Reader, framed: &Framed<'a>, room: Room) -> Result<Value<'a>> {
+    pub fn decode_typed<'a>(&'a self, reader: &Reader, framed: &Framed<'a>, budget: DecodeBudget) -> Result<Value<'a>> {
         assert_eq!(reader.checksum, self.checksum, "a reader belongs to its schema");
         match (&self.parsed, &reader.plan) {
-            (Parsed::Avro(avro), Plan::Avro(plan)) => avro::typed::read(avro, plan, framed.payload(), room),
-            (_, Plan::Protobuf(plan)) => plan.read(framed.message()?.1, room),
-            (_, Plan::Json(plan)) => plan.read(self.decode_within(framed, room)?),
+            (Parsed::Avro(avro), Plan::Avro(plan)) => avro::typed::read(avro, plan, framed.payload(), budget),
+            (_, Plan::Protobuf(plan)) => plan.read(framed.message()?.1, budget),
+            (_, Plan::Json(plan)) => plan.read(self.decode_within(framed, budget)?),
             (_, Plan::Avro(_)) => unreachable!("a reader belongs to its schema"),
         }
     }

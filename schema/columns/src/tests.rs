@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::wire::{Framed, SchemaKey};
 use thalweg_schema::{Format, Rigor, Schema};
 
@@ -24,7 +24,8 @@ fn rows(format: Format, records: &[(&str, &str)]) -> Vec<String> {
     let mut writer = Writer::new(Vec::new(), layout).unwrap();
     let envelope = Envelope { partition: 0, offset: 0, timestamp_ms: 0, key: None, headers: &[], is_tombstone: false };
     for (schema, reader, body) in &encoded {
-        let value = schema.decode_typed(reader, &Framed::from_body(SchemaKey::Id(1), body), Room::UNLIMITED).unwrap();
+        let value =
+            schema.decode_typed(reader, &Framed::from_body(SchemaKey::Id(1), body), DecodeBudget::UNLIMITED).unwrap();
         let route = writer.route(reader.data_type());
         writer.push(&envelope, Some((&route, &value))).unwrap();
     }

@@ -6,40 +6,41 @@ use indexmap::IndexSet;
 use super::{Avro, Kind, Logical, Type, TypeId};
 use crate::error::misfit;
 use crate::json::{Json, Members};
-use crate::limits::{Room, Steps, Walk};
+use crate::limits::{DecodeBudget, Steps, Walk};
 use crate::origin::{Branches, Pointer};
 use crate::{Error, OPAQUE_MEMBER, Result, decimal};
 
-pub(crate) fn decode(avro: &Avro, bytes: &[u8], room: Room) -> Result<Json> {
-    Decoder::new(avro, bytes, room, None).whole::<true>()
+pub(crate) fn decode(avro: &Avro, bytes: &[u8], budget: DecodeBudget) -> Result<Json> {
+    Decoder::new(avro, bytes, budget, None).whole::<true>()
 }
 
-pub(crate) fn decode_standard(avro: &Avro, bytes: &[u8], room: Room) -> Result<Json> {
-    Decoder { is_standard: true, ..Decoder::new(avro, bytes, room, None) }.whole::<true>()
+pub(crate) fn decode_standard(avro: &Avro, bytes: &[u8], budget: DecodeBudget) -> Result<Json> {
+    Decoder { is_standard: true, ..Decoder::new(avro, bytes, budget, None) }.whole::<true>()
 }
 
 /// Allocates nothing for a valid payload.
 pub(crate) fn check(avro: &Avro, bytes: &[u8], steps: &mut Steps) -> Result<()> {
     let walk = steps.grant(bytes.len(), avro.width());
-    let mut decoder = Decoder { avro, bytes, walk, room: Room::UNLIMITED, listener: None, is_standard: false };
+    let mut decoder =
+        Decoder { avro, bytes, walk, budget: DecodeBudget::UNLIMITED, listener: None, is_standard: false };
     let checked = decoder.whole::<false>();
     steps.charge(&decoder.walk);
     checked.map(drop)
 }
 
 /// The branches that a payload takes, in the unions that have several beside null.
-pub(crate) fn branches(avro: &Avro, bytes: &[u8], room: Room) -> Result<Branches> {
+pub(crate) fn branches(avro: &Avro, bytes: &[u8], budget: DecodeBudget) -> Result<Branches> {
     let mut taken = Branches::new();
     if !matches!(avro[avro.root].kind, Kind::Bytes) {
-        Decoder::new(avro, bytes, room, None).note_branches(avro.root, &Pointer::Root, &mut taken)?;
+        Decoder::new(avro, bytes, budget, None).note_branches(avro.root, &Pointer::Root, &mut taken)?;
     }
     Ok(taken)
 }
 
 /// `None` if the root is no record with that field.
-pub(crate) fn decode_field(avro: &Avro, bytes: &[u8], name: &str, room: Room) -> Option<Json> {
+pub(crate) fn decode_field(avro: &Avro, bytes: &[u8], name: &str, budget: DecodeBudget) -> Option<Json> {
     let Kind::Record { fields, .. } = &avro[avro.root].kind else { return None };
-    let (mut decoder, mut found) = (Decoder::new(avro, bytes, room, None), None);
+    let (mut decoder, mut found) = (Decoder::new(avro, bytes, budget, None), None);
     decoder.walk.enter().ok()?;
     for (other, field) in fields {
         if other == name {
@@ -51,8 +52,8 @@ pub(crate) fn decode_field(avro: &Avro, bytes: &[u8], name: &str, room: Room) ->
     found.filter(|_| decoder.bytes.is_empty())
 }
 
-pub(crate) fn each_word(avro: &Avro, bytes: &[u8], room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
-    Decoder::new(avro, bytes, room, Some(listener)).whole::<false>().map(drop)
+pub(crate) fn each_word(avro: &Avro, bytes: &[u8], budget: DecodeBudget, listener: &mut dyn FnMut(&str)) -> Result<()> {
+    Decoder::new(avro, bytes, budget, Some(listener)).whole::<false>().map(drop)
 }
 
 /// Its methods make empty values without `KEEP`.
@@ -60,7 +61,7 @@ pub(super) struct Decoder<'a> {
     pub(super) avro: &'a Avro,
     pub(super) bytes: &'a [u8],
     pub(super) walk: Walk,
-    pub(super) room: Room,
+    pub(super) budget: DecodeBudget,
     /// It makes the JSON of Avro's specification.
     is_standard: bool,
     /// Hears each name and each scalar.
@@ -76,12 +77,17 @@ fn cut_short() -> Error {
 }
 
 impl<'a> Decoder<'a> {
-    pub(super) fn new(avro: &'a Avro, bytes: &'a [u8], room: Room, listener: Option<&'a mut dyn FnMut(&str)>) -> Self {
+    pub(super) fn new(
+        avro: &'a Avro,
+        bytes: &'a [u8],
+        budget: DecodeBudget,
+        listener: Option<&'a mut dyn FnMut(&str)>,
+    ) -> Self {
         Self {
             avro,
             bytes,
             walk: Steps::default().grant(bytes.len(), avro.width()),
-            room,
+            budget,
             listener,
             is_standard: false,
         }
@@ -183,7 +189,7 @@ impl<'a> Decoder<'a> {
         let one = &self.avro[id];
         let is_counted = KEEP || self.listener.is_some();
         if is_counted {
-            self.room.take(Room::VALUE_BYTES)?;
+            self.budget.take(DecodeBudget::VALUE_BYTES)?;
         }
         let value = match &one.kind {
             Kind::Union(branches) => {
@@ -191,7 +197,7 @@ impl<'a> Decoder<'a> {
                 match self.value::<KEEP>(branch)? {
                     value if KEEP && self.is_standard && value != Json::Null => {
                         let label = self.avro[branch].label();
-                        self.room.take(label.len()).map(|()| Json::object([(label, value)]))?
+                        self.budget.take(label.len()).map(|()| Json::object([(label, value)]))?
                     }
                     value => value,
                 }
@@ -200,7 +206,7 @@ impl<'a> Decoder<'a> {
                 let mut members = KEEP.then(|| Members::with_capacity(fields.len()));
                 for (name, field) in fields {
                     if is_counted {
-                        self.room.take(name.len())?;
+                        self.budget.take(name.len())?;
                         self.tell(name);
                     }
                     let value = self.value::<KEEP>(field.kind).map_err(|error| error.within(name))?;
@@ -253,7 +259,7 @@ impl<'a> Decoder<'a> {
                 let branch = *self.branch(branches)?;
                 if !matches!(avro[branch].kind, Kind::Null) && avro.filled(branches).nth(1).is_some() {
                     let place = at.to_string();
-                    self.room.take(Room::VALUE_BYTES + place.len() + avro[branch].label().len())?;
+                    self.budget.take(DecodeBudget::VALUE_BYTES + place.len() + avro[branch].label().len())?;
                     taken.insert(place, avro[branch].label().to_owned());
                 }
                 self.note_branches(branch, at, taken)?;
@@ -328,11 +334,11 @@ impl<'a> Decoder<'a> {
                 let bytes = self.content(one)?;
                 let value = keep::<KEEP>(|| self.binary(one, bytes));
                 // A decimal's scale adds zeros.
-                self.room.take(value.as_number().map_or(0, |number| number.as_str().len())).map(|()| value)
+                self.budget.take(value.as_number().map_or(0, |number| number.as_str().len())).map(|()| value)
             }
             Kind::Enum { symbols, .. } => {
                 let symbol = self.symbol(symbols)?;
-                self.room.take(if KEEP { symbol.len() } else { 0 })?;
+                self.budget.take(if KEEP { symbol.len() } else { 0 })?;
                 Ok(keep::<KEEP>(|| symbol.into()))
             }
             _ => Ok(Json::Null),

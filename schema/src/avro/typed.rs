@@ -6,7 +6,7 @@ use super::decode::Decoder;
 use super::{Avro, Kind, Logical, Type, TypeId};
 use crate::error::misfit;
 use crate::json::Json;
-use crate::limits::Room;
+use crate::limits::DecodeBudget;
 use crate::typed::{DataType, Extent, MICROS_PER_DAY, Member, Scalar, Value};
 use crate::{Result, decimal};
 
@@ -195,13 +195,13 @@ fn of_debezium(avro: &Avro, one: &Type) -> Option<(Scalar, Plan)> {
     })
 }
 
-pub(crate) fn read<'a>(avro: &'a Avro, plan: &Plan, bytes: &'a [u8], room: Room) -> Result<Value<'a>> {
+pub(crate) fn read<'a>(avro: &'a Avro, plan: &Plan, bytes: &'a [u8], budget: DecodeBudget) -> Result<Value<'a>> {
     // Confluent's serializers send a schema of just "bytes" without a length.
     if matches!(avro[avro.root].kind, Kind::Bytes) {
         return of_content(plan, bytes);
     }
 
-    let mut decoder = Decoder::new(avro, bytes, room, None);
+    let mut decoder = Decoder::new(avro, bytes, budget, None);
     let value = decoder.typed(plan)?;
     decoder.check_end().map(|()| value)
 }
@@ -228,7 +228,7 @@ impl<'a> Decoder<'a> {
             Plan::String => Value::Bytes(self.string()?.as_bytes().into()),
             Plan::Leaf(id) if let Kind::Enum { symbols, .. } = &avro[*id].kind => {
                 let symbol = self.symbol(symbols)?;
-                self.room.take(symbol.len())?;
+                self.budget.take(symbol.len())?;
                 Value::Bytes(symbol.as_bytes().into())
             }
             Plan::Leaf(id) | Plan::Decimal { id, .. } | Plan::WideDecimal { id, .. } => {
@@ -295,6 +295,6 @@ impl<'a> Decoder<'a> {
     /// An array can have any number of items that take no bytes.
     fn pay_for(&mut self, values: usize) -> Result<()> {
         self.walk.spend(values)?;
-        self.room.take(values * size_of::<Value<'_>>())
+        self.budget.take(values * size_of::<Value<'_>>())
     }
 }

@@ -39,7 +39,7 @@ use syntax::{File, Scope};
 
 use crate::error::{invalid, misfit};
 use crate::json::Json;
-use crate::limits::{Room, Steps};
+use crate::limits::{DecodeBudget, Steps};
 use crate::record_names::Nested;
 use crate::sample::Sampler;
 use crate::wire::MessagePath;
@@ -210,12 +210,12 @@ impl Protobuf {
         self.descriptor(path.into_iter()).is_ok_and(|descriptor| payload::always_encodes_as(&descriptor, value, bytes))
     }
 
-    pub(crate) fn decode(&self, (path, bytes): Payload<'_>, room: Room) -> Result<Json> {
-        payload::decode(self.descriptor(path.indexes())?, bytes, room)
+    pub(crate) fn decode(&self, (path, bytes): Payload<'_>, budget: DecodeBudget) -> Result<Json> {
+        payload::decode(self.descriptor(path.indexes())?, bytes, budget)
     }
 
-    pub(crate) fn decode_standard(&self, (path, bytes): Payload<'_>, room: Room) -> Result<Json> {
-        payload::decode_standard(self.descriptor(path.indexes())?, bytes, room)
+    pub(crate) fn decode_standard(&self, (path, bytes): Payload<'_>, budget: DecodeBudget) -> Result<Json> {
+        payload::decode_standard(self.descriptor(path.indexes())?, bytes, budget)
     }
 
     fn layout(&self, path: MessagePath<'_>) -> Option<(&Layouts, &Layout)> {
@@ -224,15 +224,20 @@ impl Protobuf {
         Some((layouts, layouts.named(&self.message_name(path.indexes()).ok()?)?))
     }
 
-    pub(crate) fn decode_field(&self, (path, bytes): Payload<'_>, name: &str, room: Room) -> Option<Json> {
-        parts::field(self.layout(path)?.1, bytes, name, room)
+    pub(crate) fn decode_field(&self, (path, bytes): Payload<'_>, name: &str, budget: DecodeBudget) -> Option<Json> {
+        parts::field(self.layout(path)?.1, bytes, name, budget)
     }
 
-    pub(crate) fn each_word(&self, payload: Payload<'_>, room: Room, listener: &mut dyn FnMut(&str)) -> Result<()> {
+    pub(crate) fn each_word(
+        &self,
+        payload: Payload<'_>,
+        budget: DecodeBudget,
+        listener: &mut dyn FnMut(&str),
+    ) -> Result<()> {
         let (path, bytes) = payload;
-        let tell = |(layouts, layout)| parts::Teller { layouts, listener, room }.message(layout, bytes, 0);
+        let tell = |(layouts, layout)| parts::Teller { layouts, listener, budget }.message(layout, bytes, 0);
         if self.layout(path).and_then(tell).is_none() {
-            self.decode(payload, room)?.tell(listener);
+            self.decode(payload, budget)?.tell(listener);
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use prost_reflect::Kind;
 use super::layout::{Field, FieldSet, Layout, Layouts};
 use super::payload;
 use crate::json::{Json, Number};
-use crate::limits::Room;
+use crate::limits::DecodeBudget;
 
 /// Less than the 100 levels of `prost`.
 const DEPTH_MAX: usize = 32;
@@ -75,7 +75,7 @@ fn each_value<'a>(
     Some(seen)
 }
 
-fn to_json(kind: &Kind, raw: Raw<'_>, room: Room) -> Option<Json> {
+fn to_json(kind: &Kind, raw: Raw<'_>, budget: DecodeBudget) -> Option<Json> {
     let number = |text: String| Some(Json::Number(Number::of(text)));
     let zigzag = |bits: u64| (bits >> 1) as i64 ^ -((bits & 1) as i64);
     match (kind, raw) {
@@ -99,12 +99,12 @@ fn to_json(kind: &Kind, raw: Raw<'_>, room: Room) -> Option<Json> {
         }
         (Kind::String, Raw::Bytes(bytes)) => Some(str::from_utf8(bytes).ok()?.into()),
         (Kind::Bytes, Raw::Bytes(bytes)) => Some(BASE64_STANDARD.encode(bytes).into()),
-        (Kind::Message(inner), Raw::Bytes(bytes)) => payload::decode(inner.clone(), bytes, room).ok(),
+        (Kind::Message(inner), Raw::Bytes(bytes)) => payload::decode(inner.clone(), bytes, budget).ok(),
         _ => None,
     }
 }
 
-pub(super) fn field(layout: &Layout, bytes: &[u8], name: &str, room: Room) -> Option<Json> {
+pub(super) fn field(layout: &Layout, bytes: &[u8], name: &str, budget: DecodeBudget) -> Option<Json> {
     let wanted = layout.fields.iter().find(|field| field.name == name).filter(|field| !field.is_repeated)?;
     let mut found = (!wanted.has_presence).then(|| Raw::default_of(&wanted.kind));
     each_value(layout, bytes, |field, raw| {
@@ -113,18 +113,18 @@ pub(super) fn field(layout: &Layout, bytes: &[u8], name: &str, room: Room) -> Op
         }
         Some(())
     })?;
-    to_json(&wanted.kind, found?, room)
+    to_json(&wanted.kind, found?, budget)
 }
 
 pub(super) struct Teller<'a> {
     pub(super) layouts: &'a Layouts,
     pub(super) listener: &'a mut dyn FnMut(&str),
-    pub(super) room: Room,
+    pub(super) budget: DecodeBudget,
 }
 
 impl Teller<'_> {
     pub(super) fn message(&mut self, layout: &Layout, bytes: &[u8], depth: usize) -> Option<()> {
-        self.room.take(layout.fields.len() * Room::VALUE_BYTES).ok().filter(|()| depth < DEPTH_MAX)?;
+        self.budget.take(layout.fields.len() * DecodeBudget::VALUE_BYTES).ok().filter(|()| depth < DEPTH_MAX)?;
         let seen = each_value(layout, bytes, |field, raw| self.value(field, raw, depth))?;
         for (index, field) in layout.fields.iter().enumerate() {
             let is_seen = seen >> index & 1 == 1;
@@ -143,7 +143,7 @@ impl Teller<'_> {
         match (&field.kind, raw, self.layouts.inside(field)) {
             (Kind::String, Raw::Bytes(bytes), _) => (self.listener)(str::from_utf8(bytes).ok()?),
             (_, Raw::Bytes(bytes), Some(inner)) => self.message(inner, bytes, depth + 1)?,
-            (kind, ..) => to_json(kind, raw, self.room)?.tell(self.listener),
+            (kind, ..) => to_json(kind, raw, self.budget)?.tell(self.listener),
         }
         Some(())
     }

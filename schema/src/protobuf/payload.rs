@@ -13,7 +13,7 @@ use serde_json::ser::{CompactFormatter, Formatter};
 use super::{integers, strings, unmapped};
 use crate::error::misfit;
 use crate::json::{self, Json};
-use crate::limits::{DIGITS_MAX, PAYLOAD_DEPTH_MAX, Room, Steps, Walk};
+use crate::limits::{DIGITS_MAX, DecodeBudget, PAYLOAD_DEPTH_MAX, Steps, Walk};
 use crate::{Error, Result, decimal};
 
 pub(super) const DECIMAL: &str = "confluent.type.Decimal";
@@ -22,21 +22,21 @@ fn broken(error: impl std::fmt::Display) -> Error {
     misfit!("{:.300}", error.to_string())
 }
 
-pub(super) fn decode(descriptor: MessageDescriptor, bytes: &[u8], room: Room) -> Result<Json> {
-    as_json(parse(descriptor, bytes, room)?, room)
+pub(super) fn decode(descriptor: MessageDescriptor, bytes: &[u8], budget: DecodeBudget) -> Result<Json> {
+    as_json(parse(descriptor, bytes, budget)?, budget)
 }
 
-pub(super) fn parse(descriptor: MessageDescriptor, bytes: &[u8], mut room: Room) -> Result<DynamicMessage> {
-    room.take(bytes.len() * Room::MESSAGE_FACTOR)?;
+pub(super) fn parse(descriptor: MessageDescriptor, bytes: &[u8], mut budget: DecodeBudget) -> Result<DynamicMessage> {
+    budget.take(bytes.len() * DecodeBudget::MESSAGE_FACTOR)?;
     DynamicMessage::decode(descriptor.clone(), bytes).or_else(|error| {
         let readable = strings::made_readable(&descriptor, bytes, 0).ok_or_else(|| broken(error))?;
         DynamicMessage::decode(descriptor, readable.as_slice()).map_err(broken)
     })
 }
 
-pub(super) fn as_json(message: DynamicMessage, room: Room) -> Result<Json> {
-    match to_json(&message, &mut { room }) {
-        Err(Error::Payload(_)) => unmapped::to_json(message, room),
+pub(super) fn as_json(message: DynamicMessage, budget: DecodeBudget) -> Result<Json> {
+    match to_json(&message, &mut { budget }) {
+        Err(Error::Payload(_)) => unmapped::to_json(message, budget),
         mapped => mapped,
     }
 }
@@ -44,13 +44,13 @@ pub(super) fn as_json(message: DynamicMessage, room: Room) -> Result<Json> {
 /// Text that ends where its tree would not fit.
 struct Printed {
     text: Vec<u8>,
-    room: Room,
+    budget: DecodeBudget,
     is_full: bool,
 }
 
 impl io::Write for Printed {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.is_full |= self.room.take(bytes.len() * Room::TEXT_FACTOR).is_err();
+        self.is_full |= self.budget.take(bytes.len() * DecodeBudget::TEXT_FACTOR).is_err();
         if self.is_full { Err(io::ErrorKind::OutOfMemory.into()) } else { self.text.write(bytes) }
     }
 
@@ -59,26 +59,26 @@ impl io::Write for Printed {
     }
 }
 
-fn print(message: &DynamicMessage, options: &SerializeOptions, room: &mut Room) -> Result<Json> {
-    let mut printed = Printed { text: Vec::new(), room: *room, is_full: false };
+fn print(message: &DynamicMessage, options: &SerializeOptions, budget: &mut DecodeBudget) -> Result<Json> {
+    let mut printed = Printed { text: Vec::new(), budget: *budget, is_full: false };
     let written =
         message.serialize_with_options(&mut serde_json::Serializer::with_formatter(&mut printed, Shallow(0)), options);
     written.map_err(|error| if printed.is_full { Error::TooLarge } else { broken(error) })?;
-    *room = printed.room;
+    *budget = printed.budget;
     json::parse(&String::from_utf8_lossy(&printed.text), json::Dialect::STANDARD)
 }
 
 /// The mapping as it is specified, with the fields that have their defaults.
-pub(super) fn decode_standard(descriptor: MessageDescriptor, bytes: &[u8], mut room: Room) -> Result<Json> {
-    { room }.take(bytes.len() * Room::MESSAGE_FACTOR)?;
+pub(super) fn decode_standard(descriptor: MessageDescriptor, bytes: &[u8], mut budget: DecodeBudget) -> Result<Json> {
+    { budget }.take(bytes.len() * DecodeBudget::MESSAGE_FACTOR)?;
     let message = DynamicMessage::decode(descriptor, bytes).map_err(broken)?;
-    print(&message, &SerializeOptions::new().skip_default_fields(false), &mut room)
+    print(&message, &SerializeOptions::new().skip_default_fields(false), &mut budget)
 }
 
-pub(super) fn to_json(message: &DynamicMessage, room: &mut Room) -> Result<Json> {
+pub(super) fn to_json(message: &DynamicMessage, budget: &mut DecodeBudget) -> Result<Json> {
     let options =
         SerializeOptions::new().stringify_64_bit_integers(false).use_proto_field_name(true).skip_default_fields(false);
-    let mut value = print(message, &options, room)?;
+    let mut value = print(message, &options, budget)?;
     each_decimal(&message.descriptor(), &mut value, &|parts| {
         let unscaled = parts.get("value").and_then(Json::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
         Ok(unscaled.and_then(|unscaled| decimal::to_json(&unscaled, parts.get("scale")?.as_i64()?)))

@@ -5,7 +5,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use super::payload::{self, DECIMAL};
 use super::unmapped::ANY;
 use crate::json::{Json, Members};
-use crate::limits::Room;
+use crate::limits::DecodeBudget;
 use crate::sample::{Sampler, TEXT};
 
 pub(super) fn message(of: &MessageDescriptor, sampler: &mut Sampler<MessageDescriptor>) -> Option<Json> {
@@ -13,7 +13,7 @@ pub(super) fn message(of: &MessageDescriptor, sampler: &mut Sampler<MessageDescr
         return None;
     }
     if of.package_name() == "google.protobuf" || of.full_name() == DECIMAL {
-        return payload::decode(of.clone(), &[], Room::UNLIMITED).ok();
+        return payload::decode(of.clone(), &[], DecodeBudget::UNLIMITED).ok();
     }
 
     let is_first_choice = |field: &FieldDescriptor| {

@@ -6,7 +6,7 @@ use super::Protobuf;
 use super::payload::{self, DECIMAL};
 use crate::error::misfit;
 use crate::json::{Json, Number};
-use crate::limits::Room;
+use crate::limits::DecodeBudget;
 use crate::typed::{DataType, Extent, Member, Scalar, Value};
 use crate::wire::MessagePath;
 use crate::{Result, decimal};
@@ -132,15 +132,15 @@ fn declared_decimal(field: &FieldDescriptor) -> Option<Scalar> {
 }
 
 impl Plan {
-    pub(crate) fn read<'a>(&self, bytes: &[u8], mut room: Room) -> Result<Value<'a>> {
-        let message = payload::parse(self.descriptor.clone(), bytes, room)?;
-        self.shape.message(message, &mut room)
+    pub(crate) fn read<'a>(&self, bytes: &[u8], mut budget: DecodeBudget) -> Result<Value<'a>> {
+        let message = payload::parse(self.descriptor.clone(), bytes, budget)?;
+        self.shape.message(message, &mut budget)
     }
 }
 
 impl Shape {
-    fn value<'a>(&self, dynamic: Dynamic, room: &mut Room) -> Result<Value<'a>> {
-        room.take(size_of::<Value<'_>>())?;
+    fn value<'a>(&self, dynamic: Dynamic, budget: &mut DecodeBudget) -> Result<Value<'a>> {
+        budget.take(size_of::<Value<'_>>())?;
         Ok(match dynamic {
             Dynamic::Bool(flag) => Value::Boolean(flag),
             Dynamic::I32(number) => Value::Int(number),
@@ -154,12 +154,12 @@ impl Shape {
             Dynamic::EnumNumber(number) => {
                 let known = if let Self::Enum(symbols) = self { symbols.get_value(number) } else { None };
                 let name = known.map_or_else(|| number.to_string(), |symbol| symbol.name().to_owned());
-                room.take(name.len())?;
+                budget.take(name.len())?;
                 Value::text(name)
             }
-            Dynamic::Message(message) => self.message(message, room)?,
+            Dynamic::Message(message) => self.message(message, budget)?,
             Dynamic::List(items) => {
-                Value::List(items.into_iter().map(|item| self.value(item, room)).collect::<Result<_>>()?)
+                Value::List(items.into_iter().map(|item| self.value(item, budget)).collect::<Result<_>>()?)
             }
             Dynamic::Map(entries) => {
                 let mut entries: Vec<(MapKey, Dynamic)> = entries.into_iter().collect();
@@ -167,34 +167,34 @@ impl Shape {
 
                 let mut map = Vec::with_capacity(entries.len());
                 for (key, value) in entries {
-                    let key = Self::Plain.value(key.into(), room)?;
-                    map.push((key, self.value(value, room)?));
+                    let key = Self::Plain.value(key.into(), budget)?;
+                    map.push((key, self.value(value, budget)?));
                 }
                 Value::Map(map)
             }
         })
     }
 
-    fn message<'a>(&self, mut message: DynamicMessage, room: &mut Room) -> Result<Value<'a>> {
+    fn message<'a>(&self, mut message: DynamicMessage, budget: &mut DecodeBudget) -> Result<Value<'a>> {
         match self {
             Self::Message(fields) => {
-                room.take(fields.len() * size_of::<Value<'_>>())?;
+                budget.take(fields.len() * size_of::<Value<'_>>())?;
                 let mut members = Vec::with_capacity(fields.len());
                 for (field, shape) in fields {
                     let default = || (!field.supports_presence()).then(|| Dynamic::default_value_for_field(field));
-                    let value = message.take_field(field).or_else(default).map(|value| shape.value(value, room));
+                    let value = message.take_field(field).or_else(default).map(|value| shape.value(value, budget));
                     members.push(value.transpose().map_err(|error| error.within(field.name()))?.unwrap_or(Value::Null));
                 }
                 Ok(Value::of_members(members))
             }
             Self::Wrapper => message
                 .get_field_by_number(1)
-                .map_or(Ok(Value::Null), |value| Self::Plain.value(value.into_owned(), room)),
+                .map_or(Ok(Value::Null), |value| Self::Plain.value(value.into_owned(), budget)),
             Self::Timestamp => timestamp(&message).map(Value::Long).ok_or_else(|| misfit!("the time is out of range")),
             Self::Decimal(declared) => decimal_of(&message, *declared),
             Self::Plain | Self::Enum(_) | Self::Json => {
-                let text = payload::as_json(message, *room)?.to_string();
-                room.take(text.len())?;
+                let text = payload::as_json(message, *budget)?.to_string();
+                budget.take(text.len())?;
                 Ok(Value::text(text))
             }
         }

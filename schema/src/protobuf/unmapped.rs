@@ -6,19 +6,19 @@ use prost_reflect::{DynamicMessage, MapKey, ReflectMessage as _, Value};
 
 use super::payload;
 use crate::json::{Json, Members};
-use crate::limits::{PAYLOAD_DEPTH_MAX, Room};
+use crate::limits::{DecodeBudget, PAYLOAD_DEPTH_MAX};
 use crate::{Error, OPAQUE_MEMBER, Result};
 
 pub(super) const ANY: &str = "google.protobuf.Any";
 /// A repeated message takes two levels of JSON.
 const DEPTH_MAX: usize = PAYLOAD_DEPTH_MAX / 2;
 
-pub(super) fn to_json(message: DynamicMessage, room: Room) -> Result<Json> {
-    Printer { room }.message(message, 0)
+pub(super) fn to_json(message: DynamicMessage, budget: DecodeBudget) -> Result<Json> {
+    Printer { budget }.message(message, 0)
 }
 
 struct Printer {
-    room: Room,
+    budget: DecodeBudget,
 }
 
 impl Printer {
@@ -30,7 +30,7 @@ impl Printer {
         if descriptor.package_name() != "google.protobuf" {
             return self.by_fields(message, depth);
         }
-        match payload::to_json(&message, &mut self.room) {
+        match payload::to_json(&message, &mut self.budget) {
             Err(Error::Payload(_)) if descriptor.full_name() == ANY => self.any(&message, depth),
             Err(Error::Payload(_)) => self.well_known(message, depth),
             mapped => mapped,
@@ -55,7 +55,7 @@ impl Printer {
             }
         }
 
-        let mut json = payload::to_json(&message, &mut self.room)?;
+        let mut json = payload::to_json(&message, &mut self.budget)?;
         if let Json::Object(members) = &mut json {
             members.extend(apart);
         }
@@ -93,7 +93,7 @@ impl Printer {
     }
 
     fn value(&mut self, value: Value, depth: usize) -> Result<Json> {
-        self.room.take(Room::VALUE_BYTES)?;
+        self.budget.take(DecodeBudget::VALUE_BYTES)?;
         Ok(match value {
             Value::Message(inner) => self.message(inner, depth + 1)?,
             Value::List(items) => items.into_iter().map(|item| self.value(item, depth)).collect::<Result<_>>()?,

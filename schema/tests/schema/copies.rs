@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 use thalweg_schema::Format::{Avro, Json, Protobuf};
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::wire::{Framed, SchemaKey, Side};
 use thalweg_schema::{Conversions, Encoder, Notation, Origin, Result, Schema};
 
@@ -18,7 +18,7 @@ const ID_BYTES: usize = 5;
 fn consume(schema: &Schema, body: &[u8]) -> (String, String) {
     let framed = Framed::from_body(KEY, body);
     let value = schema.decode(&framed).unwrap();
-    (value.to_string(), schema.origin(&framed, &value, Room::UNLIMITED).unwrap().to_string())
+    (value.to_string(), schema.origin(&framed, &value, DecodeBudget::UNLIMITED).unwrap().to_string())
 }
 
 fn produce(schema: &Schema, value: &str, origin: &str) -> Result<Vec<u8>> {

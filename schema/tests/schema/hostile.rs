@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use thalweg_schema::Format::{Avro, Json, Protobuf};
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::wire::Framed;
 use thalweg_schema::{Error, Format, Policy, Roles, Schema};
 
@@ -13,7 +13,7 @@ use crate::{parse, proto, record};
 
 const DEPTH: usize = 20_000;
 const MUTATIONS: usize = 5_000;
-const ROOM: Room = Room(1 << 20);
+const BUDGET: DecodeBudget = DecodeBudget(1 << 20);
 
 fn compare(schema: &Schema) -> Result<usize, Error> {
     schema.cannot_read(schema, Policy::Strict, Roles::BACKWARD).map(|reasons| reasons.len())
@@ -83,8 +83,8 @@ fn a_payload_that_grows_beyond_its_room_is_not_decoded() {
             let bytes = encode(&schema, &format!(r#"{{"all":[{}]}}"#, vec![item.as_str(); count].join(","))).unwrap();
             let framed = Framed::of(&bytes, None).unwrap();
             assert!(bytes.len() < 8192 && schema.decode(&framed).is_ok());
-            assert_eq!(schema.decode_within(&framed, ROOM).err(), (!fits).then_some(Error::TooLarge), "{format}");
-            assert!(fits || schema.decode_member(&framed, "all", ROOM).is_none(), "{format}");
+            assert_eq!(schema.decode_within(&framed, BUDGET).err(), (!fits).then_some(Error::TooLarge), "{format}");
+            assert!(fits || schema.decode_member(&framed, "all", BUDGET).is_none(), "{format}");
         }
     }
 }
@@ -125,8 +125,8 @@ fn damaged_schemas_and_payloads_cause_no_panic() {
             let damaged = mutated(text.as_bytes(), &mut random);
             valid += usize::from(exercise(format, &String::from_utf8_lossy(&damaged), &schema, &payload));
             if let Some(framed) = Framed::of(&mutated(&bytes, &mut random), None) {
-                let _ = (schema.check(&framed), schema.decode(&framed), schema.decode_member(&framed, "sum", ROOM));
-                let _ = schema.each_word(&framed, ROOM, &mut |_| ());
+                let _ = (schema.check(&framed), schema.decode(&framed), schema.decode_member(&framed, "sum", BUDGET));
+                let _ = schema.each_word(&framed, BUDGET, &mut |_| ());
             }
             let _ = encode(&schema, &String::from_utf8_lossy(&mutated(value.as_bytes(), &mut random)));
         }

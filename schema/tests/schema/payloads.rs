@@ -1,7 +1,7 @@
 //! Payloads to and from JSON.
 
 use thalweg_schema::Format::{Avro, Json, Protobuf};
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::wire::{Framed, SchemaKey, Side};
 use thalweg_schema::{Encoder, Format, Notation, Result, Schema};
 
@@ -165,10 +165,10 @@ fn the_members_and_words_of_a_payload_are_those_of_its_json() {
         let bytes = encode(&schema, value).unwrap();
         let framed = Framed::of(&bytes, None).unwrap();
         let (whole, mut heard) = (schema.decode(&framed).unwrap(), std::collections::BTreeSet::new());
-        schema.each_word(&framed, Room::UNLIMITED, &mut |word| heard.extend([word.to_owned()])).unwrap();
+        schema.each_word(&framed, DecodeBudget::UNLIMITED, &mut |word| heard.extend([word.to_owned()])).unwrap();
         assert_eq!(heard, words(&whole).into_iter().collect(), "{value}");
         for name in words(&whole).into_iter().chain(["unset".to_owned()]) {
-            let Some(member) = schema.decode_member(&framed, &name, Room::UNLIMITED) else { continue };
+            let Some(member) = schema.decode_member(&framed, &name, DecodeBudget::UNLIMITED) else { continue };
             assert_eq!(Some(member.to_string()), whole.get(&name).map(ToString::to_string), "{name} of {value}");
             shortcuts += 1;
         }
@@ -189,10 +189,10 @@ fn the_members_and_words_of_a_merged_message_are_those_of_its_json() {
     ] {
         let bytes = [encode(&schema, first).unwrap(), encode(&schema, second).unwrap().split_off(6)].concat();
         let framed = Framed::of(&bytes, None).unwrap();
-        let member = schema.decode_member(&framed, name, Room::UNLIMITED);
+        let member = schema.decode_member(&framed, name, DecodeBudget::UNLIMITED);
         assert!(member.is_none() || member.as_ref() == schema.decode(&framed).unwrap().get(name), "{name}");
         let mut is_heard = false;
-        schema.each_word(&framed, Room::UNLIMITED, &mut |heard| is_heard |= heard == word).unwrap();
+        schema.each_word(&framed, DecodeBudget::UNLIMITED, &mut |heard| is_heard |= heard == word).unwrap();
         assert!(is_heard, "{word}");
     }
 }

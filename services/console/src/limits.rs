@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_service::http::BodyMemory;
 use tokio::sync::Semaphore;
 
@@ -33,7 +33,7 @@ pub(crate) const FETCH_BYTES: usize = 1 << 20;
 pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
 /// A larger key or value is not decoded.
 pub(crate) const DECODED_BYTES_MAX: usize = 1 << 20;
-pub(crate) const DECODED_ROOM: Room = Room(32 << 20);
+pub(crate) const DECODED_BUDGET: DecodeBudget = DecodeBudget(32 << 20);
 pub(crate) const COPIED_BYTES_MAX: u64 = 1 << 30;
 pub(crate) const UPLOADED_RECORDS_MAX: usize = 200_000;
 

@@ -15,20 +15,20 @@ pub struct NodePools {
     pub(crate) scrubs: Pool,
 }
 
-/// The sum of some loans. No borrower waits, so a core with a hanging drive stops no other.
+/// The sum of some reservations. No holder waits, so a core with a hanging drive stops no other.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct Pool(Arc<AtomicUsize>);
 
 /// Returns to its pool when it is dropped.
-pub(crate) struct Loan {
+pub(crate) struct PoolReservation {
     pool: Pool,
     amount: usize,
 }
 
 impl Pool {
-    pub(crate) fn take(&self, amount: usize) -> Loan {
+    pub(crate) fn take(&self, amount: usize) -> PoolReservation {
         self.0.fetch_add(amount, Ordering::Relaxed);
-        Loan { pool: self.clone(), amount }
+        PoolReservation { pool: self.clone(), amount }
     }
 
     /// The rate of each borrower, if each has taken 1.
@@ -37,12 +37,12 @@ impl Pool {
     }
 }
 
-impl Loan {
+impl PoolReservation {
     pub(crate) const fn amount(&self) -> usize {
         self.amount
     }
 
-    /// Grows towards `wanted`, as far as all loans stay within `total`. Returns whether it has grown.
+    /// Grows towards `wanted`, as far as all reservations stay within `total`. Returns whether it has grown.
     pub(crate) fn raise(&mut self, wanted: usize, total: usize) -> bool {
         let more = |lent: usize| wanted.saturating_sub(self.amount).min(total.saturating_sub(lent));
         let (Ok(lent) | Err(lent)) =
@@ -54,7 +54,7 @@ impl Loan {
     }
 }
 
-impl Drop for Loan {
+impl Drop for PoolReservation {
     fn drop(&mut self) {
         let lent = self.pool.0.fetch_sub(self.amount, Ordering::Relaxed);
         assert!(lent >= self.amount, "a loan was returned twice");
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_loan_grows_into_what_the_others_leave() {
+    fn a_reservation_grows_into_what_the_others_leave() {
         let pool = Pool::default();
         let [mut first, mut second] = [10, 10].map(|share| pool.take(share));
         assert!(first.raise(500, 100));

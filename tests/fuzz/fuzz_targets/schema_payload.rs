@@ -5,7 +5,7 @@ mod schema_input;
 
 use libfuzzer_sys::fuzz_target;
 use thalweg_schema::json::Json;
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::wire::{Framed, SchemaKey, Side};
 use thalweg_schema::{Encoder, Error, Notation, Rigor, Schema};
 
@@ -22,12 +22,12 @@ fuzz_target!(|data: &[u8]| {
 
     let Some(framed) = Framed::of(payload, (!header.is_empty()).then_some(header)) else { return };
     let _ = (schema.record_names().of(&framed).is_ok(), schema.type_name(&framed), schema.check(&framed));
-    let _ = schema.each_word(&framed, Room(1 << 20), &mut |_| ());
+    let _ = schema.each_word(&framed, DecodeBudget(1 << 20), &mut |_| ());
     if let Ok(decoded) = schema.decode(&framed) {
         let mut heard = std::collections::HashSet::new();
-        let told = schema.each_word(&framed, Room::UNLIMITED, &mut |word| heard.extend([word.to_owned()]));
+        let told = schema.each_word(&framed, DecodeBudget::UNLIMITED, &mut |word| heard.extend([word.to_owned()]));
         for (name, member) in decoded.as_object().into_iter().flatten().take(8) {
-            let alone = schema.decode_member(&framed, name, Room::UNLIMITED);
+            let alone = schema.decode_member(&framed, name, DecodeBudget::UNLIMITED);
             assert!(alone.as_ref().is_none_or(|alone| alone == member), "{name} is {member}, but alone {alone:?}");
             let is_heard = heard.contains(name) && member.as_str().is_none_or(|text| heard.contains(text));
             assert!(told.is_err() || is_heard, "{name} is {member}, but the words are {heard:?}");
@@ -55,7 +55,9 @@ fn write(schema: &Schema, value: &Json) {
 
 /// A valid payload keeps its bytes through `consume --decode --json` and `produce --schema`.
 fn copy(schema: &Schema, framed: &Framed<'_>, decoded: &Json) {
-    let Ok(origin) = schema.origin(framed, decoded, Room(1 << 24)).map(|origin| origin.to_string()) else { return };
+    let Ok(origin) = schema.origin(framed, decoded, DecodeBudget(1 << 24)).map(|origin| origin.to_string()) else {
+        return;
+    };
     let mut expected = Vec::new();
     SchemaKey::Id(1).put(&mut expected);
     framed.put_body(schema.format(), &mut expected);

@@ -9,7 +9,7 @@ use thalweg_raft_types::{Limit, RaftIndex};
 
 use super::client::Client;
 use super::links::Services;
-use super::machine::Room;
+use super::machine::FreeSpace;
 use super::model::{History, Verdict, View};
 use super::process::{SimCore, Tear};
 use super::run::{CLIENTS, HOSTS, Run, TRANSACTORS, current_history, unlinked_groups};
@@ -32,7 +32,7 @@ impl Run {
     pub(super) fn heal(&mut self) -> Verdict {
         self.end_faults();
         for round in 0..ROUNDS_MAX {
-            let is_cramped = self.machines.iter().any(|machine| machine.room == Room::None);
+            let is_cramped = self.machines.iter().any(|machine| machine.room == FreeSpace::None);
             if round >= WORK_ROUNDS && !is_cramped {
                 break;
             }
@@ -70,8 +70,8 @@ impl Run {
             machine.down_until = 0;
             machine.clock.set_ahead(0);
             machine.disk.change_faults(|faults| faults.syncs_until_loss = None);
-            if machine.room == Room::Nearly {
-                machine.leave_room(Room::Plenty, &mut self.random);
+            if machine.room == FreeSpace::Nearly {
+                machine.leave_room(FreeSpace::Plenty, &mut self.random);
             }
             match machine.live.as_ref().map(|process| &process.first().tear) {
                 Some(tear) if tear.get() == Tear::Planned => tear.set(Tear::None),

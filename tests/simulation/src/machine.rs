@@ -25,7 +25,7 @@ const LATE_BY_WRITES: u64 = 60;
 
 /// The space that foreign files leave on a drive.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Room {
+pub(super) enum FreeSpace {
     Plenty,
     /// Less than the reserve.
     None,
@@ -50,7 +50,7 @@ pub(super) struct Machine {
     /// A bit of this disk was flipped.
     pub(super) is_corrupted: bool,
     pub(super) past: Past,
-    pub(super) room: Room,
+    pub(super) room: FreeSpace,
     /// The number of the process whose drive was full at the last check.
     pub(super) was_full_in: Option<u64>,
     /// The calm rounds in which its drive has been full.
@@ -75,7 +75,7 @@ impl Machine {
             disk: SimDisk::new(0),
             is_corrupted: false,
             past: Past::default(),
-            room: Room::Plenty,
+            room: FreeSpace::Plenty,
             was_full_in: None,
             rounds_without_room: 0,
             seed,
@@ -99,7 +99,7 @@ impl Machine {
         self.past = Past::default();
         self.directory = Uuid::from_u64_pair(random.below(u64::MAX), random.below(u64::MAX));
         self.disk = SimDisk::new(random.below(u64::MAX));
-        (self.room, self.was_full_in) = (Room::Plenty, None);
+        (self.room, self.was_full_in) = (FreeSpace::Plenty, None);
         self.disk.change_faults(|faults| {
             faults.ignores_sync_errors = self.fault == Fault::BelievedSyncs;
             faults.ignores_late_writes = self.fault == Fault::LateWrites;
@@ -114,12 +114,12 @@ impl Machine {
         self.disk.change_faults(|faults| faults.write_delay_polls_max = write_delay_polls_max);
     }
 
-    pub(super) fn leave_room(&mut self, room: Room, random: &mut SimRandom) {
+    pub(super) fn leave_room(&mut self, room: FreeSpace, random: &mut SimRandom) {
         self.room = room;
         let free_bytes = match room {
-            Room::Plenty => return self.disk.change_faults(|faults| faults.capacity_bytes = None),
-            Room::None => random.below(RESERVE_BYTES),
-            Room::Nearly => 2 * RESERVE_BYTES - 1 - random.below(1000),
+            FreeSpace::Plenty => return self.disk.change_faults(|faults| faults.capacity_bytes = None),
+            FreeSpace::None => random.below(RESERVE_BYTES),
+            FreeSpace::Nearly => 2 * RESERVE_BYTES - 1 - random.below(1000),
         };
         self.leave_free(free_bytes);
     }

@@ -11,7 +11,7 @@ use thalweg_replica::errors::fatal;
 use thalweg_replica::partition::replay::{ReplayError, replay};
 use thalweg_storage::log::LogRef;
 
-use super::quorum::Look;
+use super::quorum::QuorumInputs;
 use super::{Controller, GROUP, snapshot};
 use crate::controller::ClusterHost;
 use crate::requests::metadata::QuorumState;
@@ -54,7 +54,7 @@ pub fn look_at_quorum(host: &impl ClusterHost) -> Option<QuorumState> {
     let raft = host.replicas().raft.borrow();
     let status = raft.status(GROUP)?;
     let (members, matched) = (raft.membership(GROUP)?, raft.matched(GROUP));
-    let look = Look {
+    let inputs = QuorumInputs {
         me: raft_id(host.node().config.node_id),
         epoch,
         commit: status.commit,
@@ -63,7 +63,7 @@ pub fn look_at_quorum(host: &impl ClusterHost) -> Option<QuorumState> {
         matched: &matched,
         is_up: |id| node_id(id).is_some_and(|node| host.is_node_up(node)),
     };
-    Some(controller.watched.borrow_mut().look(&look, host.timestamp()))
+    Some(controller.watched.borrow_mut().update(&inputs, host.timestamp()))
 }
 
 /// Publishes the latest image to the cores, skipping intermediate ones.

@@ -24,7 +24,7 @@ struct Seen {
 }
 
 /// The inputs of one check.
-pub(super) struct Look<'a, Up> {
+pub(super) struct QuorumInputs<'a, Up> {
     pub(super) me: u64,
     pub(super) epoch: i32,
     pub(super) commit: RaftIndex,
@@ -35,32 +35,32 @@ pub(super) struct Look<'a, Up> {
 }
 
 impl Watched {
-    pub(super) fn look(&mut self, look: &Look<'_, impl Fn(u64) -> bool>, now: TimestampMs) -> QuorumState {
-        if self.epoch != look.epoch {
-            *self = Self { epoch: look.epoch, ..Self::default() };
+    pub(super) fn update(&mut self, inputs: &QuorumInputs<'_, impl Fn(u64) -> bool>, now: TimestampMs) -> QuorumState {
+        if self.epoch != inputs.epoch {
+            *self = Self { epoch: inputs.epoch, ..Self::default() };
         }
-        self.seen.retain(|id, _| look.matched.iter().any(|(member, _)| member == id));
-        let mut members = Vec::with_capacity(look.matched.len());
-        for (id, matched) in look.matched {
+        self.seen.retain(|id, _| inputs.matched.iter().any(|(member, _)| member == id));
+        let mut members = Vec::with_capacity(inputs.matched.len());
+        for (id, matched) in inputs.matched {
             let seen = self.seen.entry(*id).or_insert(Seen { heard: -1, caught_up: -1 });
-            if *id == look.me || (look.is_up)(*id) {
+            if *id == inputs.me || (inputs.is_up)(*id) {
                 seen.heard = now.0;
             }
             // As for partitions, a follower is caught up if it has reached the log end of the previous check.
-            if *id == look.me || (*matched >= self.end && *matched > RaftIndex::ZERO) {
+            if *id == inputs.me || (*matched >= self.end && *matched > RaftIndex::ZERO) {
                 seen.caught_up = now.0;
             }
             members.push(QuorumMember {
                 node: node_id(*id).map_or(-1, |node| node.0),
-                votes: look.members.voters.contains(id) || look.members.voters_outgoing.contains(id),
+                votes: inputs.members.voters.contains(id) || inputs.members.voters_outgoing.contains(id),
                 end_offset: offset(*matched),
                 heard: seen.heard,
                 caught_up: seen.caught_up,
             });
         }
-        self.end = look.last;
-        let leader = node_id(look.me).map_or(-1, |node| node.0);
-        QuorumState { leader, epoch: look.epoch, high_watermark: offset(look.commit), members }
+        self.end = inputs.last;
+        let leader = node_id(inputs.me).map_or(-1, |node| node.0);
+        QuorumState { leader, epoch: inputs.epoch, high_watermark: offset(inputs.commit), members }
     }
 }
 
@@ -77,21 +77,28 @@ mod tests {
     fn members_are_caught_up_when_they_have_what_the_last_look_saw() {
         let members = Membership { voters: vec![1, 2], learners: vec![3], ..Membership::default() };
         let mut watched = Watched::default();
-        let mut look = |now: i64, last: u64, matched: [u64; 3], epoch: i32, up: &[u64]| {
+        let mut update = |now: i64, last: u64, matched: [u64; 3], epoch: i32, up: &[u64]| {
             let matched: Vec<_> = (1..).zip(matched).map(|(id, index)| (id, RaftIndex(index))).collect();
             let (members, commit, last) = (&members, RaftIndex(matched.len() as u64), RaftIndex(last));
-            let look =
-                Look { me: 1, epoch, commit, last, members, matched: &matched, is_up: |id: u64| up.contains(&id) };
-            let state = watched.look(&look, TimestampMs(now));
+            let inputs = QuorumInputs {
+                me: 1,
+                epoch,
+                commit,
+                last,
+                members,
+                matched: &matched,
+                is_up: |id: u64| up.contains(&id),
+            };
+            let state = watched.update(&inputs, TimestampMs(now));
             state.members.iter().map(|one| (one.node, one.votes, one.end_offset, one.heard, one.caught_up)).collect()
         };
-        let seen: Vec<_> = look(100, 10, [10, 10, 0], 4, &[2, 3]);
+        let seen: Vec<_> = update(100, 10, [10, 10, 0], 4, &[2, 3]);
         assert_eq!(seen, [(0, true, 10, 100, 100), (1, true, 10, 100, 100), (2, false, 0, 100, -1)]);
-        let seen: Vec<_> = look(200, 20, [20, 12, 9], 4, &[3]);
+        let seen: Vec<_> = update(200, 20, [20, 12, 9], 4, &[3]);
         assert_eq!(seen, [(0, true, 20, 200, 200), (1, true, 12, 100, 200), (2, false, 9, 200, -1)]);
-        let seen: Vec<_> = look(300, 20, [20, 12, 20], 4, &[3]);
+        let seen: Vec<_> = update(300, 20, [20, 12, 20], 4, &[3]);
         assert_eq!(seen, [(0, true, 20, 300, 300), (1, true, 12, 100, 200), (2, false, 20, 300, 300)]);
-        let seen: Vec<_> = look(400, 30, [30, 0, 0], 5, &[]);
+        let seen: Vec<_> = update(400, 30, [30, 0, 0], 5, &[]);
         assert_eq!(seen, [(0, true, 30, 400, 400), (1, true, 0, -1, -1), (2, false, 0, -1, -1)]);
     }
 }

@@ -6,13 +6,13 @@ use crate::refused::Refused;
 
 /// The remaining capacity, as one request sees it. Concurrent requests count separately, so together they can exceed
 /// the limit.
-pub struct Room {
+pub struct MetadataCapacity {
     what: &'static str,
     max: usize,
     left: usize,
 }
 
-impl Room {
+impl MetadataCapacity {
     pub fn new(what: &'static str, count: usize, max: usize) -> Self {
         Self { what, max, left: max.saturating_sub(count) }
     }

@@ -85,8 +85,8 @@ impl Field {
 
 fn within_encoded(record: &impl Searchable, path: &[Step]) -> Option<Operand<'static>> {
     let (Step::Member(name), rest) = path.split_first()? else { return None };
-    let Encoded { schema, framed, room } = record.encoded_value()?;
-    let member = schema.decode_member(&framed, name, room)?;
+    let Encoded { schema, framed, budget } = record.encoded_value()?;
+    let member = schema.decode_member(&framed, name, budget)?;
     Some(match rest.iter().try_fold(&member, |json, step| step.in_tree(json)).map(Operand::of_json) {
         Some(Operand::Text(text)) => Operand::Text(text.into_owned().into()),
         Some(Operand::Number(number)) => Operand::Number(number),

@@ -71,11 +71,11 @@ impl Literal {
 
     /// Rules a value out without decoding it.
     fn may_be_in_value(&self, record: &impl Searchable) -> bool {
-        let Some(Encoded { schema, framed, room }) = self.is_word.then(|| record.encoded_value()).flatten() else {
+        let Some(Encoded { schema, framed, budget }) = self.is_word.then(|| record.encoded_value()).flatten() else {
             return true;
         };
         let mut is_found = false;
-        schema.each_word(&framed, room, &mut |word| is_found |= self.is_in(word.as_bytes())).is_err() || is_found
+        schema.each_word(&framed, budget, &mut |word| is_found |= self.is_in(word.as_bytes())).is_err() || is_found
     }
 
     /// Text is ordered as a number only against a number. `007` therefore equals only `007`.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use thalweg_schema::Schema;
 use thalweg_schema::json::Json;
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::wire::Framed;
 
 /// A filter asks only for the parts that it names, so an implementation decodes them on demand.
@@ -34,7 +34,7 @@ pub enum Content<'a> {
 pub struct Encoded<'a> {
     pub schema: &'a Schema,
     pub framed: Framed<'a>,
-    pub room: Room,
+    pub budget: DecodeBudget,
 }
 
 impl<'a> Content<'a> {

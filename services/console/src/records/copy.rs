@@ -49,7 +49,7 @@ impl View for Stored {
             value: owned(stored.value),
             headers: stored.headers().map(|(name, value)| (name.to_vec(), owned(value))).collect(),
             partition: Some(seen.partition),
-            topic_partitions: Some(seen.look().partitions),
+            topic_partitions: Some(seen.rules().partitions),
             timestamp: Some(seen.timestamp_ms),
             ..Record::default()
         });

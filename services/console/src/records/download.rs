@@ -16,7 +16,7 @@ use super::sweep::Sweep;
 use super::table;
 use super::topic_reader::TopicReader;
 use crate::http::Reply;
-use crate::limits::DECODED_ROOM;
+use crate::limits::DECODED_BUDGET;
 use crate::problem::{Problem, Result};
 use crate::visit::Visit;
 
@@ -110,7 +110,7 @@ fn plain(bytes: Option<&[u8]>) -> Payload<'_> {
 fn origin(part: &Part<'_>, has_masks: bool) -> Option<Origin> {
     let Part::Decoded { json, by: Decoding::Schema(schema, framed) } = part else { return None };
     // A whole origin can have the payload's bytes, and the keys of its maps.
-    let whole = if has_masks { None } else { schema.origin(framed, json, DECODED_ROOM).ok() };
+    let whole = if has_masks { None } else { schema.origin(framed, json, DECODED_BUDGET).ok() };
     Some(whole.unwrap_or_else(|| Origin::of(framed.key)))
 }
 
@@ -127,14 +127,14 @@ fn decoded<'a>(part: &'a Part<'_>, schema: Option<&'a Origin>) -> json_line::Sid
 
 fn line(record: &Seen<'_>, key: json_line::Side<'_>, value: json_line::Side<'_>, headers: Vec<Header<'_>>) -> String {
     let line = json_line::Record {
-        topic: &record.look().topic,
+        topic: &record.rules().topic,
         partition: record.partition,
         offset: record.offset(),
         timestamp: (record.timestamp_ms != -1).then_some(record.timestamp_ms),
         key,
         value,
         headers,
-        topic_partitions: Some(record.look().partitions),
+        topic_partitions: Some(record.rules().partitions),
     };
     printable_json(&line.to_line().expect("decoded values are JSON")) + "\n"
 }

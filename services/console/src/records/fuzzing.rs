@@ -13,7 +13,7 @@ use super::catalog::Catalog;
 use super::download::Lines;
 use super::encode::{Encoder, Encoders};
 use super::file::ReadFile;
-use super::lens::{Fate, Lens, Look, Seen};
+use super::lens::{DisplayRules, Fate, Lens, Seen};
 use super::masks::Masks;
 use super::query::{Appearance, Query};
 use super::record::Whole;
@@ -41,7 +41,7 @@ pub(super) fn with_record<T>(
     let batch = BatchView::first(&bytes).expect("a whole batch");
     let record = RecordRefs::new(&batch.header, batch.body()).flatten().next().expect("a whole record");
 
-    let of_topic = Look { topic: "t".to_owned(), partitions: 4, masks, appearance: Appearance::Decoded };
+    let of_topic = DisplayRules { topic: "t".to_owned(), partitions: 4, masks, appearance: Appearance::Decoded };
     look(&Seen::new(
         &Lens::new(&of_topic, &Catalog::default(), &Shelf::default()),
         3,

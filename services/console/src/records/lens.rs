@@ -18,11 +18,11 @@ use thalweg_text::filter::{Content, as_integer};
 use super::catalog::{Catalog, Found, IdOrigin, SCHEMAS_MAX, Wanted};
 use super::masks::Masks;
 use super::query::Appearance;
-use crate::limits::{DECODED_BYTES_MAX, DECODED_ROOM};
+use crate::limits::{DECODED_BUDGET, DECODED_BYTES_MAX};
 
-/// The way in which a request looks at a topic.
+/// How a request decodes, masks and shows a topic's records.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Look {
+pub(super) struct DisplayRules {
     pub(super) topic: String,
     /// All of the topic's, also those that are not selected.
     pub(super) partitions: usize,
@@ -31,7 +31,7 @@ pub(super) struct Look {
 }
 
 pub(super) struct Lens<'a> {
-    look: &'a Look,
+    rules: &'a DisplayRules,
     catalog: &'a Catalog,
     shelf: &'a Shelf,
     /// Most records have the schema of the one before.
@@ -91,8 +91,8 @@ pub(super) struct Seen<'a> {
 }
 
 impl<'a> Lens<'a> {
-    pub(super) fn new(look: &'a Look, catalog: &'a Catalog, shelf: &'a Shelf) -> Self {
-        Self { look, catalog, shelf, last: Cell::default(), missing: RefCell::default() }
+    pub(super) fn new(rules: &'a DisplayRules, catalog: &'a Catalog, shelf: &'a Shelf) -> Self {
+        Self { rules, catalog, shelf, last: Cell::default(), missing: RefCell::default() }
     }
 
     pub(super) fn into_missing(self) -> HashSet<Wanted> {
@@ -100,11 +100,11 @@ impl<'a> Lens<'a> {
     }
 
     const fn has_masks(&self) -> bool {
-        !self.look.masks.is_empty()
+        !self.rules.masks.is_empty()
     }
 
     const fn decodes(&self) -> bool {
-        self.has_masks() || matches!(self.look.appearance, Appearance::Decoded | Appearance::Protobuf)
+        self.has_masks() || matches!(self.rules.appearance, Appearance::Decoded | Appearance::Protobuf)
     }
 
     /// The error is the reason, unless the schema is merely unknown.
@@ -136,11 +136,11 @@ impl<'a> Lens<'a> {
     fn decode(&self, side: Side, framed: Framed<'a>, size_bytes: usize) -> Result<Part<'a>, Option<String>> {
         let schema = self.schema(side, &framed)?;
         let fits = size_bytes <= DECODED_BYTES_MAX;
-        match if fits { schema.decode_within(&framed, DECODED_ROOM) } else { Err(Error::TooLarge) } {
+        match if fits { schema.decode_within(&framed, DECODED_BUDGET) } else { Err(Error::TooLarge) } {
             Ok(json) => Ok(Part::Decoded { json, by: Decoding::Schema(schema, framed) }),
             Err(Error::TooLarge) => Err(Some(format!(
                 "It is too large to be decoded here: see `thalweg consume {} --decode`.",
-                self.look.topic
+                self.rules.topic
             ))),
             Err(_) if side == Side::Key && framed.may_be_integer() => Err(None),
             Err(error) => Err(Some(format!("It cannot be decoded by the schema with {}: {error}", framed.key))),
@@ -148,7 +148,7 @@ impl<'a> Lens<'a> {
     }
 
     fn masked(&self, side: Side, part: Part<'a>, is_framed: bool) -> Part<'a> {
-        let masks = &self.look.masks;
+        let masks = &self.rules.masks;
         let (mut json, by) = match part {
             Part::Decoded { json: Json::Number(_), by: Decoding::Convention { bytes, .. } }
                 if masks.show_whole(side.name(), bytes) =>
@@ -245,8 +245,8 @@ impl<'a> Seen<'a> {
         self.record.offset.0
     }
 
-    pub(super) const fn look(&self) -> &'a Look {
-        self.lens.look
+    pub(super) const fn rules(&self) -> &'a DisplayRules {
+        self.lens.rules
     }
 
     pub(super) fn key(&self) -> &Part<'a> {
@@ -267,7 +267,7 @@ impl<'a> Seen<'a> {
 
     pub(super) fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<Cow<'a, [u8]>>)> {
         self.record.headers().map(|(name, value)| {
-            if self.lens.has_masks() { self.lens.look.masks.header(name, value) } else { (name, value.map(Cow::from)) }
+            if self.lens.has_masks() { self.lens.rules.masks.header(name, value) } else { (name, value.map(Cow::from)) }
         })
     }
 
@@ -306,7 +306,7 @@ impl<'a> Seen<'a> {
     fn frame(&self, side: Side, bytes: &'a [u8]) -> Option<Framed<'a>> {
         let framed = Framed::of(bytes, self.schema_header(side))?;
         // The records of the offsets' topic begin with a version, whose first byte is that of an id.
-        (!matches!(framed.key, SchemaKey::Id(..=0)) && self.look().topic != OFFSETS_TOPIC).then_some(framed)
+        (!matches!(framed.key, SchemaKey::Id(..=0)) && self.rules().topic != OFFSETS_TOPIC).then_some(framed)
     }
 
     fn schema_header(&self, side: Side) -> Option<&'a [u8]> {
@@ -315,8 +315,8 @@ impl<'a> Seen<'a> {
 
     /// The label and the JSON of bytes that name no schema.
     fn by_convention(&self, side: Side, bytes: &[u8]) -> Option<(&'static str, Json)> {
-        let look = self.look();
-        if look.topic == OFFSETS_TOPIC {
+        let rules = self.rules();
+        if rules.topic == OFFSETS_TOPIC {
             let record = readable(self.record.key?, self.record.value)?;
             return Some((
                 record.kind,
@@ -326,7 +326,7 @@ impl<'a> Seen<'a> {
         match side {
             Side::Key => as_integer(bytes).filter(|_| self.schema_header(side).is_none()),
             // Its fields have no names that a mask could match.
-            Side::Value if look.appearance == Appearance::Protobuf && look.masks.is_empty() => {
+            Side::Value if rules.appearance == Appearance::Protobuf && rules.masks.is_empty() => {
                 Some(("Protobuf", as_protobuf(bytes)?))
             }
             Side::Value => None,

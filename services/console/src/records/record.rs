@@ -144,7 +144,7 @@ impl View for Whole {
     type Item = Shown;
 
     fn make(&self, record: &Seen<'_>) -> Shown {
-        let appearance = record.look().appearance;
+        let appearance = record.rules().appearance;
         let guess = match record.value() {
             Part::Bytes { bytes, .. } if appearance == Appearance::Decoded && as_text(bytes).is_none() => {
                 as_protobuf(bytes)

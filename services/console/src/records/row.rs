@@ -44,7 +44,7 @@ impl View for Rows {
     type Item = Row;
 
     fn make(&self, record: &Seen<'_>) -> Row {
-        let appearance = record.look().appearance;
+        let appearance = record.rules().appearance;
         let cell = |field: &Field| match field.of(record) {
             Operand::Missing => "–".to_owned(),
             found => line(found.text().unwrap_or(b"null"), COLUMN_CHARACTERS_MAX),

@@ -13,7 +13,7 @@ use thalweg_protocol::{FetchView, FetchedPartition};
 use thalweg_text::filter::Filter;
 
 use super::catalog::{Catalog, Wanted};
-use super::lens::{Fate, Lens, Look, Seen};
+use super::lens::{DisplayRules, Fate, Lens, Seen};
 use super::search::Search;
 use crate::limits::BATCH_BYTES_MAX;
 
@@ -41,7 +41,7 @@ pub(super) trait View: Clone + Serialize + DeserializeOwned + Send + 'static {
 /// The job's bytes are the response to the fetch.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Sift<V> {
-    pub(super) look: Look,
+    pub(super) look: DisplayRules,
     pub(super) catalog: Catalog,
     pub(super) search: Option<Search>,
     pub(super) spans: Vec<Span>,

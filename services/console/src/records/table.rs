@@ -29,7 +29,7 @@ pub(super) fn row(record: &Seen<'_>, headers: &[Header<'_>], origins: [Option<Or
     let [key_schema, value_schema] =
         origins.map(|origin| cell(origin.map(|it| it.to_string().into_bytes()).as_deref()));
 
-    let (partition, offset, partitions) = (record.partition, record.offset(), record.look().partitions);
+    let (partition, offset, partitions) = (record.partition, record.offset(), record.rules().partitions);
     format!("{partition},{offset},{time},{key},{value},{headers},{key_schema},{value_schema},{partitions}\r\n")
 }
 

@@ -18,7 +18,7 @@ use thalweg_service::Caller;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::catalog::Catalog;
-use super::lens::Look;
+use super::lens::DisplayRules;
 use super::masks::Masks;
 use super::query::Query;
 use super::search::Search;
@@ -40,7 +40,7 @@ pub(super) struct TopicReader {
     pub(super) extents: Vec<Extent>,
     caller: Caller,
     pub(super) pass: Pass,
-    look: Look,
+    rules: DisplayRules,
     search: Option<Search>,
     catalog: RefCell<Catalog>,
     places: u32,
@@ -100,8 +100,12 @@ impl TopicReader {
                 failure,
             }
         });
-        let look =
-            Look { topic: name.to_owned(), partitions, masks: Masks::of(visit, name), appearance: query.appearance };
+        let rules = DisplayRules {
+            topic: name.to_owned(),
+            partitions,
+            masks: Masks::of(visit, name),
+            appearance: query.appearance,
+        };
         let batch_bytes_max =
             known.configs.get("max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(0_usize);
         let places = (batch_bytes_max.div_ceil(FETCH_PLACE_BYTES) as u32).clamp(1, FETCH_PLACES);
@@ -114,13 +118,13 @@ impl TopicReader {
             console,
             client,
             topic,
-            look,
+            rules,
             places,
         })
     }
 
     pub(super) fn has_masks(&self) -> bool {
-        !self.look.masks.is_empty()
+        !self.rules.masks.is_empty()
     }
 
     /// Fetches name the topic, so they would go on in its successor.
@@ -209,7 +213,7 @@ impl<V: View> Fetch<V::Item> for Viewing<'_, V> {
 
 impl<V: View> Viewing<'_, V> {
     async fn read(&self, wants: &[Want], keep: Keep) -> Result<Vec<Result<Read<V::Item>, String>>, String> {
-        let TopicReader { console, caller, extents, look, search, .. } = self.reader;
+        let TopicReader { console, caller, extents, rules, search, .. } = self.reader;
         let wants: Vec<_> = wants.iter().filter_map(|want| Some((want, extents.get(want.slot)?))).collect();
         let fetched = Bytes::from_owner(self.reader.fetch(&wants).await.map_err(|error| error.to_string())?);
         let span = |(want, extent): &(&Want, &Extent)| Span {
@@ -223,7 +227,7 @@ impl<V: View> Viewing<'_, V> {
         // Each turn adds to the catalog, which has an answer for every id once it is full.
         loop {
             let job = Sift {
-                look: look.clone(),
+                look: rules.clone(),
                 catalog: catalog.clone(),
                 search: search.clone(),
                 spans: wants.iter().map(span).collect(),
@@ -239,7 +243,7 @@ impl<V: View> Viewing<'_, V> {
                 Sifted::Lacks(schemas) => {
                     let registry = console.registry().map_err(|problem| problem.message)?;
                     for wanted in schemas {
-                        catalog.look_up(registry, caller, &look.topic, wanted).await;
+                        catalog.look_up(registry, caller, &rules.topic, wanted).await;
                     }
                 }
             }

@@ -19,7 +19,7 @@ use super::event_id::{EventId, Form};
 use super::event_writer::EventWriter;
 use super::instances::choose;
 use super::reader::{Gap, Reader};
-use super::unpack::Room;
+use super::unpack::PageLimits;
 use super::{ConsumedPartition, Positions, render, routing};
 use crate::error::{Code, Error, Result, retrying};
 use crate::formats::{Format, json, parse_time};
@@ -271,7 +271,7 @@ impl Stream {
     /// Returns their number.
     async fn send_records(&mut self, sender: &mut Sender) -> Result<usize> {
         let records = PAGE_RECORDS_MAX.min(PAGE_BYTES_MAX / (POSITION_TEXT_BYTES_MAX * self.id.positions.len()));
-        let page = self.reader.peek(Room { bytes: PAGE_BYTES_MAX / 4, records }).await?;
+        let page = self.reader.peek(PageLimits { bytes: PAGE_BYTES_MAX / 4, records }).await?;
         if page.is_empty() {
             let outage = self.reader.lasting_hindrance().or_else(|| self.reader.starvation(RETRYING_TIME_MAX));
             return outage.map_or(Ok(0), Err);

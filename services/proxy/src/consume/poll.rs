@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::instance::{Instance, Standing, State};
 use super::membership::Wanted;
 use super::reader::Found;
-use super::unpack::Room;
+use super::unpack::PageLimits;
 use super::{instances, render, routing};
 use crate::error::{Code, Error, Result};
 use crate::formats::Format;
@@ -47,7 +47,7 @@ pub(crate) async fn get(call: &Call) -> Result<Reply> {
     let mut delay = None;
     while instance.polls.get() == number {
         instance.used.set(Instant::now());
-        let mut page = look(&mut state, Room { bytes, records: PAGE_RECORDS_MAX }).await?;
+        let mut page = look(&mut state, PageLimits { bytes, records: PAGE_RECORDS_MAX }).await?;
         let has_records = !page.is_empty();
         delay = {
             let mut settling = pin!(unsettled_start(&instance, &mut state, has_records));
@@ -134,7 +134,7 @@ fn require_acceptable(call: &Call, format: Format) -> Result<()> {
     Ok(())
 }
 
-async fn look(state: &mut State, room: Room) -> Result<Vec<Found>> {
+async fn look(state: &mut State, limits: PageLimits) -> Result<Vec<Found>> {
     if matches!(state.standing, Standing::Joining | Standing::Rebalancing) {
         return Ok(Vec::new());
     }
@@ -143,7 +143,7 @@ async fn look(state: &mut State, room: Room) -> Result<Vec<Found>> {
         return Err(Code::WrongState.because("The instance has no subscription and no assignments."));
     }
     state.route().await?;
-    state.reader.peek(room).await
+    state.reader.peek(limits).await
 }
 
 /// The whole body is paid for before a position moves, so a refusal loses no record.

@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use super::access::Access;
 use super::fetcher::{Fetch, LeaderFetcher, Means, Pace, Response};
 use super::routing::Routing;
-use super::unpack::{Room, UnpackGuard, Unpacked, Wish};
+use super::unpack::{PageLimits, UnpackGuard, Unpacked, Wish};
 use super::{ConsumedPartition, Positions};
 use crate::Proxy;
 use crate::budget::BudgetPermit;
@@ -48,7 +48,7 @@ pub(super) struct Reader {
 /// A page while it is filled.
 struct Page {
     found: Vec<Found>,
-    room: Room,
+    limits: PageLimits,
     guard: Option<UnpackGuard>,
 }
 
@@ -288,7 +288,7 @@ impl Reader {
     }
 
     /// The fetched records after the positions. Leaders that have none left get their next fetch.
-    pub(super) async fn peek(&mut self, room: Room) -> Result<Vec<Found>> {
+    pub(super) async fn peek(&mut self, limits: PageLimits) -> Result<Vec<Found>> {
         let leaders: BTreeSet<_> = self.routing.all().filter_map(|(_, cursor)| cursor.leader).collect();
         self.starved.retain(|topic_partition, _| {
             self.routing.cursor(topic_partition).is_some_and(|cursor| cursor.leader.is_some())
@@ -299,7 +299,7 @@ impl Reader {
             self.end_hindrance_if_routed();
         }
 
-        let mut page = Page { found: Vec::new(), room, guard: None };
+        let mut page = Page { found: Vec::new(), limits, guard: None };
         for leader in self.in_turn(leaders.into_iter().collect()) {
             let fetch = self.fetchers.entry(leader).or_default().fetch();
             let next = match fetch {
@@ -309,7 +309,7 @@ impl Reader {
                 Fetch::Done(Err(error)) => Err(error),
             };
             match next {
-                Ok(Some(pace)) => self.fetch(leader, pace, room.bytes),
+                Ok(Some(pace)) => self.fetch(leader, pace, limits.bytes),
                 Ok(None) => {}
                 // The records before it come first.
                 Err(_) if !page.found.is_empty() => {}
@@ -388,7 +388,7 @@ impl Reader {
             if is_behind && !is_starved {
                 pace = Pace::Prompt;
             }
-            if page.room.records == 0 {
+            if page.limits.records == 0 {
                 return Ok(None);
             }
         }
@@ -438,11 +438,15 @@ impl Reader {
         page: &mut Page,
     ) -> Result<i64> {
         let records_before = page.found.len();
-        let wish =
-            Wish { from, room: page.room, is_page_empty: records_before == 0, read_committed: self.reads_committed() };
-        let Unpacked { records, room, end } =
+        let wish = Wish {
+            from,
+            limits: page.limits,
+            is_page_empty: records_before == 0,
+            read_committed: self.reads_committed(),
+        };
+        let Unpacked { records, limits, end } =
             self.means.unpacker.unpack(&response.fetched, fetched, wish, &mut page.guard).await;
-        page.room = room;
+        page.limits = limits;
         page.found.extend(records.into_iter().map(|record| {
             let next = Position { offset: record.offset.0 + 1, epoch: None };
             Found { topic_partition: topic_partition.clone(), record, next }

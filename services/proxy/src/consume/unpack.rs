@@ -16,7 +16,7 @@ const HEADER_BYTES_MIN: usize = 16;
 
 /// The limits of a page. Its first record may exceed them.
 #[derive(Clone, Copy)]
-pub(super) struct Room {
+pub(super) struct PageLimits {
     pub(super) bytes: usize,
     pub(super) records: usize,
 }
@@ -25,15 +25,15 @@ pub(super) struct Room {
 #[derive(Clone, Copy)]
 pub(super) struct Wish {
     pub(super) from: Position,
-    pub(super) room: Room,
+    pub(super) limits: PageLimits,
     pub(super) is_page_empty: bool,
     pub(super) read_committed: bool,
 }
 
 pub(super) struct Unpacked {
     pub(super) records: Vec<Record>,
-    /// The room that is left.
-    pub(super) room: Room,
+    /// The limits that are left.
+    pub(super) limits: PageLimits,
     /// The position after the records, or the damage that follows them.
     pub(super) end: thalweg_client::Result<Position>,
 }
@@ -68,8 +68,12 @@ impl Unpacker {
             let next = Arc::clone(&self.guard);
             *guard = if wish.is_page_empty { Some(next.lock_owned().await) } else { next.try_lock_owned().ok() };
         }
-        if wish.room.records == 0 || guard.is_none() {
-            return Unpacked { records: Vec::new(), room: Room { records: 0, ..wish.room }, end: Ok(wish.from) };
+        if wish.limits.records == 0 || guard.is_none() {
+            return Unpacked {
+                records: Vec::new(),
+                limits: PageLimits { records: 0, ..wish.limits },
+                end: Ok(wish.from),
+            };
         }
 
         let response = Arc::clone(response);
@@ -91,20 +95,20 @@ impl Wish {
 
     fn unpack(self, partition: &FetchedPartition<'_>) -> Unpacked {
         let mut position = self.from;
-        let mut room = self.room;
+        let mut limits = self.limits;
         let mut records = Vec::new();
         let outcome = Reading::new(self.read_committed).records(partition, &mut position, |record| {
             let bytes = size_bytes(record);
             let is_first = self.is_page_empty && records.is_empty();
-            if room.records == 0 || bytes > room.bytes && !is_first {
-                room.records = 0;
+            if limits.records == 0 || bytes > limits.bytes && !is_first {
+                limits.records = 0;
                 return Visit::Leave;
             }
-            room = Room { bytes: room.bytes.saturating_sub(bytes), records: room.records - 1 };
+            limits = PageLimits { bytes: limits.bytes.saturating_sub(bytes), records: limits.records - 1 };
             records.push(detached(record));
             Visit::Next
         });
-        Unpacked { records, room, end: outcome.map(|_| position) }
+        Unpacked { records, limits, end: outcome.map(|_| position) }
     }
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_decoder::child::Handler;
 use thalweg_decoder::{Job, SchemaSource, Serial, Shelf};
 use thalweg_protocol::Quoted;
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::wire::{Framed, SchemaKey};
 use thalweg_schema::{Error, Rigor};
 
@@ -14,7 +14,7 @@ use crate::limits::{PAGE_BYTES_MAX, RECORDS_BODY_BYTES_MAX};
 pub const JOBS: &[Handler] = &[Handler::of::<Encode>(), Handler::of::<Decode>(), Handler::of::<NameRecord>()];
 
 /// The memory of one decoded payload.
-const PAYLOAD_ROOM: Room = Room(256 << 20);
+const PAYLOAD_BUDGET: DecodeBudget = DecodeBudget(256 << 20);
 /// A page ends when its decoded text has this size.
 const DECODED_BYTES_MAX: usize = 8 * PAGE_BYTES_MAX;
 /// A list of doubles is four times as large as its text. Only the padding of a fixed decimal grows further.
@@ -66,7 +66,7 @@ impl Job for Decode {
     fn run(self, mut bytes: &[u8], shelf: &Shelf) -> Self::Output {
         let mut decode = |payload: &Payload| {
             let framed = Framed::from_body(payload.key, bytes.split_off(..payload.length).unwrap_or_default());
-            let text = shelf.get(payload.schema)?.decode_standard(&framed, PAYLOAD_ROOM)?.to_string();
+            let text = shelf.get(payload.schema)?.decode_standard(&framed, PAYLOAD_BUDGET)?.to_string();
             if text.len() > RECORDS_BODY_BYTES_MAX { Err(Error::TooLarge) } else { Ok(text) }
         };
 

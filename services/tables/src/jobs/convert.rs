@@ -9,7 +9,7 @@ use thalweg_columns::{Envelope, Layout, Route, Writer, error_layout, error_type,
 use thalweg_decoder::{Job, Serial, Shelf};
 use thalweg_messages::table::{KEY_FIELD, TableMode};
 use thalweg_protocol::records::{BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, RecordRef, RecordRefs};
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::typed::Value;
 use thalweg_schema::wire::{Framed, SchemaKey, VALUE_HEADER};
 
@@ -195,7 +195,7 @@ impl Convert {
             let bytes = input.record.value.unwrap_or_default();
             let row = found.transpose().and_then(|position| {
                 let Some((shape, route)) = position.and_then(|position| routes.get(position)) else { return Ok(None) };
-                Ok(shape.row(bytes, input.framed, Room(self.value_bytes_max))?.map(|value| (route, value)))
+                Ok(shape.row(bytes, input.framed, DecodeBudget(self.value_bytes_max))?.map(|value| (route, value)))
             });
 
             match (row, self.mode) {

@@ -7,7 +7,7 @@ use thalweg_columns::Layout;
 use thalweg_decoder::{Serial, Shelf};
 use thalweg_messages::table::TableMode;
 use thalweg_schema::Schema;
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::typed::{DataType, Reader, Scalar, Value};
 use thalweg_schema::wire::{Framed, SchemaKey};
 
@@ -104,12 +104,12 @@ impl<'a> Shape<'a> {
         &self,
         bytes: &'a [u8],
         framed: Option<Framed<'a>>,
-        room: Room,
+        budget: DecodeBudget,
     ) -> Result<Option<Value<'a>>, String> {
         let Some(((schema, reader), framed)) = self.reader.as_ref().zip(framed) else {
             return Ok(Some(Value::Bytes(bytes.into())));
         };
-        let value = schema.decode_typed(reader, &framed, room).map_err(|error| misfit(&framed, &error))?;
+        let value = schema.decode_typed(reader, &framed, budget).map_err(|error| misfit(&framed, &error))?;
         let row = match self.change {
             Some(change) => change.row(value)?,
             None => Some(value),

@@ -10,7 +10,7 @@ use thalweg_protocol::records::BatchHeader;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimDisk;
 
-use crate::machine::Room;
+use crate::machine::FreeSpace;
 use crate::model::{History, Verdict};
 use crate::operator::Cleanup;
 use crate::process::DATA_DIR;
@@ -100,7 +100,7 @@ impl Run {
     /// Stops a host, and flips a bit in a file that belongs to no partition. If the host then refuses to start, its
     /// disk is replaced.
     pub(crate) fn corrupt_node(&mut self, at: usize) -> Verdict {
-        let is_sound = self.machines[at].room == Room::Plenty && self.machines[at].live.is_some();
+        let is_sound = self.machines[at].room == FreeSpace::Plenty && self.machines[at].live.is_some();
         if !self.hazards.corrupts || !is_sound || !self.can_spare(self.machines[at].node) {
             return Ok(());
         }

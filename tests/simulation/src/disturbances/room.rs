@@ -3,7 +3,7 @@
 use thalweg_raft_types::GroupId;
 use thalweg_replica::replication::ReplicaHost as _;
 
-use crate::machine::{RESERVE_BYTES, Room};
+use crate::machine::{FreeSpace, RESERVE_BYTES};
 use crate::model::Verdict;
 use crate::run::Run;
 use crate::seen::Count;
@@ -16,11 +16,11 @@ impl Run {
     /// Foreign files fill a drive. They then shrink until retention can free the rest, and finally disappear.
     pub(crate) fn fill(&mut self, at: usize) -> Verdict {
         // One at a time: two would hold up every partition that has both.
-        let at = self.machines.iter().position(|machine| machine.room != Room::Plenty).unwrap_or(at);
+        let at = self.machines.iter().position(|machine| machine.room != FreeSpace::Plenty).unwrap_or(at);
         let room = match self.machines[at].room {
-            Room::Plenty => Room::None,
-            Room::None => Room::Nearly,
-            Room::Nearly => Room::Plenty,
+            FreeSpace::Plenty => FreeSpace::None,
+            FreeSpace::None => FreeSpace::Nearly,
+            FreeSpace::Nearly => FreeSpace::Plenty,
         };
         self.machines[at].leave_room(room, &mut self.random);
         self.look_for_room(at);
@@ -29,8 +29,11 @@ impl Run {
 
     /// Sometimes takes the last byte, before storage can notice.
     pub(crate) fn fill_during_migration(&mut self, at: usize) {
-        if !self.is_calm && self.machines.iter().all(|machine| machine.room == Room::Plenty) && self.random.one_in(4) {
-            self.machines[at].room = Room::None;
+        if !self.is_calm
+            && self.machines.iter().all(|machine| machine.room == FreeSpace::Plenty)
+            && self.random.one_in(4)
+        {
+            self.machines[at].room = FreeSpace::None;
             self.machines[at].leave_free(0);
         }
     }
@@ -51,16 +54,16 @@ impl Run {
             machine.live.as_ref().is_some_and(|process| process.cores.iter().any(|core| core.store.is_disk_full()));
         let was_full_in = std::mem::replace(&mut machine.was_full_in, is_full.then_some(machine.starts));
         let has_room_again = !is_full && was_full_in == Some(machine.starts);
-        self.model.seen.add(Count::RoomsMade, has_room_again && machine.room == Room::Nearly);
+        self.model.seen.add(Count::RoomsMade, has_room_again && machine.room == FreeSpace::Nearly);
     }
 
     /// A host whose drive is still full after the other faults must transfer its leaderships. It then gets space.
     pub(crate) fn relieve(&mut self, round: usize) -> Verdict {
-        let Some(at) = self.machines.iter().position(|machine| machine.room == Room::None) else { return Ok(()) };
+        let Some(at) = self.machines.iter().position(|machine| machine.room == FreeSpace::None) else { return Ok(()) };
         let Some(cores) = self.machines[at].live.as_ref().map(|process| process.cores.clone()) else {
             // A start needs another file of the write-ahead log.
             if round > START_ROUNDS_MAX {
-                self.machines[at].leave_room(Room::Plenty, &mut self.random);
+                self.machines[at].leave_room(FreeSpace::Plenty, &mut self.random);
             }
             return Ok(());
         };
@@ -74,12 +77,12 @@ impl Run {
         self.machines[at].rounds_without_room += usize::from(lacks_room);
         if is_known && leads.is_empty() {
             self.model.seen.note(Count::Reliefs);
-            self.machines[at].leave_room(Room::Plenty, &mut self.random);
+            self.machines[at].leave_room(FreeSpace::Plenty, &mut self.random);
         } else if self.machines[at].rounds_without_room > RELIEF_ROUNDS_MAX {
             let why = format!("its storage is full: {is_full}, {free_bytes} bytes are free{}", self.standing());
             return Err(format!("host {} has no room, and still leads {leads:?}; {why}", core.birth.node));
         } else if round > RELIEF_ROUNDS_MAX && !lacks_room {
-            self.machines[at].leave_room(Room::Plenty, &mut self.random);
+            self.machines[at].leave_room(FreeSpace::Plenty, &mut self.random);
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use thalweg_storage::io::sim::SimRandom;
 
 use super::corruption::files;
 use crate::joining::CONTROLLER_DIR;
-use crate::machine::{RESERVE_BYTES, Room};
+use crate::machine::{FreeSpace, RESERVE_BYTES};
 use crate::model::Verdict;
 use crate::run::Run;
 use crate::seen::Count;
@@ -43,7 +43,7 @@ impl Run {
             let power_cut = random.one_in(2);
             return self.end_process(at, power_cut);
         }
-        if random.one_in(HARM_ONE_IN) && self.machines[at].room == Room::Plenty {
+        if random.one_in(HARM_ONE_IN) && self.machines[at].room == FreeSpace::Plenty {
             return self.start_with_harmed_snapshots(at);
         }
         Ok(())

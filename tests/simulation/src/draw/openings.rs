@@ -13,7 +13,7 @@ use super::{Draw, Features};
 use crate::client::Client;
 use crate::disturbances::Hazards;
 use crate::faults;
-use crate::machine::Room;
+use crate::machine::FreeSpace;
 use crate::model::Verdict;
 use crate::operator::{Cleanup, INTERNAL, cached};
 use crate::run::{HOSTS, Run, current_history};
@@ -207,7 +207,7 @@ pub(super) fn migration_without_room(run: &mut Run) -> Verdict {
         run.migrate(at)?;
         run.machines[at].leave_free(0);
         run.write(at, None)?;
-        run.machines[at].leave_room(Room::Plenty, &mut run.random);
+        run.machines[at].leave_room(FreeSpace::Plenty, &mut run.random);
         run.calm_rounds(10)?;
     }
     Ok(())

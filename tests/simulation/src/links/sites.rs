@@ -18,7 +18,7 @@ use super::{EAST, SITES_MAX, TOPICS, Twist, WEST};
 use crate::client::Client;
 use crate::disturbances::{Hazards, WrongClocks};
 use crate::draw::{Draw, Feature, Features};
-use crate::machine::Room;
+use crate::machine::FreeSpace;
 use crate::model::Verdict;
 use crate::run::{HOSTS, Run, current_history};
 use crate::transactor::Transactor;
@@ -239,7 +239,7 @@ impl Sites {
         is_done: &mut dyn FnMut(&mut Self) -> bool,
     ) -> Verdict {
         for run in &mut self.runs[self.active.clone()] {
-            run.machines.iter_mut().for_each(|machine| machine.leave_room(Room::Plenty, &mut run.random));
+            run.machines.iter_mut().for_each(|machine| machine.leave_room(FreeSpace::Plenty, &mut run.random));
             run.end_faults();
         }
         for round in 1..=rounds_max {

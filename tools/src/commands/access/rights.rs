@@ -87,7 +87,7 @@ impl Rights {
             return Err(Failure::usage("a rule needs a resource and an operation")
                 .hint("for example: --topic orders --produce, or --topic orders --group billing --consume"));
         }
-        Grant { principal, permission, operations: &operations, resources: &resources, hosts: &self.host }
+        AclGrant { principal, permission, operations: &operations, resources: &resources, hosts: &self.host }
             .checked_rules()
     }
 
@@ -111,7 +111,7 @@ impl Rights {
 }
 
 /// Operations on resources, for one principal.
-pub(crate) struct Grant<'a> {
+pub(crate) struct AclGrant<'a> {
     pub(crate) principal: &'a str,
     pub(crate) permission: Permission,
     pub(crate) operations: &'a [Operation],
@@ -125,7 +125,7 @@ pub(crate) fn fits(resource: &Resource, operation: &Operation) -> bool {
     *operation == Operation::All || resource.kind.operations().contains(operation)
 }
 
-impl Grant<'_> {
+impl AclGrant<'_> {
     /// Fails if an operation fits no resource or a resource gets no operation, or if a name misleads. Each is a mistake.
     pub(crate) fn checked_rules(&self) -> Result<Rules, Failure> {
         let Self { operations, resources, .. } = self;

@@ -19,7 +19,7 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::{Quoted, StrBytes, VersionRange};
 
 use crate::handlers::audited::quota_entry;
-use crate::handlers::capacity::Room;
+use crate::handlers::capacity::MetadataCapacity;
 use crate::handlers::changes;
 use crate::refused::Refused;
 use crate::request::{Context, View};
@@ -219,7 +219,8 @@ fn plan(
     wanted: &[(QuotaEntity, Changes)],
     results: &mut Results,
 ) -> (Vec<QuotaEntity>, Vec<SecurityChange>) {
-    let mut room = Room::new("users, client ids and addresses with quotas", security.quotas.len(), QUOTA_ENTITIES_MAX);
+    let mut capacity =
+        MetadataCapacity::new("users, client ids and addresses with quotas", security.quotas.len(), QUOTA_ENTITIES_MAX);
     let mut changed = Vec::new();
     let mut changes = Vec::new();
     for (entity, wanted) in wanted.iter().filter(|(_, wanted)| !wanted.is_empty()) {
@@ -227,7 +228,7 @@ fn plan(
         let set: BTreeMap<_, _> = set.collect();
         let unset = wanted.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| key.clone()).collect();
         let is_new = !set.is_empty() && !security.quotas.contains_key(entity);
-        match if is_new { room.take() } else { Ok(()) } {
+        match if is_new { capacity.take() } else { Ok(()) } {
             Ok(()) => {
                 changed.push(entity.clone());
                 changes.push(SecurityChange::SetQuotas { entity: entity.clone(), set, unset });

@@ -16,7 +16,7 @@ use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::create_acls_response::AclCreationResult;
 use thalweg_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 
-use crate::handlers::capacity::Room;
+use crate::handlers::capacity::MetadataCapacity;
 use crate::handlers::changes::Changes;
 use crate::refused::Refused;
 use crate::request::{Context, View};
@@ -67,12 +67,12 @@ fn plan(view: &View, creations: &[AclCreation]) -> Plan {
 
 /// Returns the validation result for each entry, and the valid ACLs.
 fn read_all(security: &SecurityImage, creations: &[AclCreation]) -> (Vec<Result<(), Refused>>, Vec<Acl>) {
-    let mut room = Room::new("ACLs", security.acls.len(), ACLS_MAX);
+    let mut capacity = MetadataCapacity::new("ACLs", security.acls.len(), ACLS_MAX);
     let mut acls = Vec::new();
     let mut take = |creation: &AclCreation| -> Result<(), Refused> {
         let acl = read(creation)?;
         if !security.acls.contains(&acl) {
-            room.take()?;
+            capacity.take()?;
         }
         acls.push(acl);
         Ok(())

@@ -23,7 +23,7 @@ use thalweg_protocol::scram::{self, Credential};
 use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
-use crate::handlers::capacity::Room;
+use crate::handlers::capacity::MetadataCapacity;
 use crate::handlers::changes::{Changes, make_current};
 use crate::refused::Refused;
 use crate::request::{Context, View};
@@ -127,9 +127,9 @@ fn plan(security: &SecurityImage, request: AlterUserScramCredentialsRequest) -> 
         let change = delete(security, &deletion);
         add(deletion.name, change);
     }
-    let mut room = Room::new("SCRAM credentials", security.scram.len(), CREDENTIALS_MAX);
+    let mut capacity = MetadataCapacity::new("SCRAM credentials", security.scram.len(), CREDENTIALS_MAX);
     for upsertion in request.upsertions {
-        let change = set(security, &upsertion, &mut room);
+        let change = set(security, &upsertion, &mut capacity);
         add(upsertion.name, change);
     }
     planned
@@ -165,7 +165,11 @@ fn delete_tokens(security: &SecurityImage, users: &SlotsByUser, credentials_max:
     changes
 }
 
-fn set(security: &SecurityImage, upsertion: &Upsertion, room: &mut Room) -> Result<SecurityChange, Refused> {
+fn set(
+    security: &SecurityImage,
+    upsertion: &Upsertion,
+    capacity: &mut MetadataCapacity,
+) -> Result<SecurityChange, Refused> {
     let mechanism = check(&upsertion.name, upsertion.mechanism)?;
     let refused = |why: &str| Err(Refused::new(ErrorCode::UnacceptableCredential, why));
     let key_len = scram::Mechanism::from(mechanism).key_len();
@@ -185,7 +189,7 @@ fn set(security: &SecurityImage, upsertion: &Upsertion, room: &mut Room) -> Resu
         return refused("The salt is too long");
     }
     if !security.scram_of(&upsertion.name).any(|(known, _)| known == mechanism) {
-        room.take()?;
+        capacity.take()?;
     }
     let salt = upsertion.salt.to_vec();
     let credential = match imported {
@@ -246,8 +250,8 @@ mod tests {
     #[test]
     fn a_cluster_has_only_so_many_credentials() {
         let security = SecurityImage::default();
-        let mut room = Room::new("SCRAM credentials", CREDENTIALS_MAX - 1, CREDENTIALS_MAX);
-        let codes = ["alice", "bob"].map(|name| set(&security, &upsertion(name, 1, 4096), &mut room).err());
+        let mut capacity = MetadataCapacity::new("SCRAM credentials", CREDENTIALS_MAX - 1, CREDENTIALS_MAX);
+        let codes = ["alice", "bob"].map(|name| set(&security, &upsertion(name, 1, 4096), &mut capacity).err());
         assert_eq!(codes.map(|refused| refused.map(|refused| refused.code)), [None, Some(ErrorCode::PolicyViolation)]);
     }
 }

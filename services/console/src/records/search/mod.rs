@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_text::filter::{Content, Encoded, Filter, Searchable};
 
 use super::lens::Seen;
-use crate::limits::DECODED_ROOM;
+use crate::limits::DECODED_BUDGET;
 use crate::problem::Result;
 
 /// The text of a valid filter, for a decoder.
@@ -56,7 +56,7 @@ impl Searchable for Seen<'_> {
 
     fn encoded_value(&self) -> Option<Encoded<'_>> {
         let (schema, framed) = Seen::encoded_value(self)?;
-        Some(Encoded { schema, framed, room: DECODED_ROOM })
+        Some(Encoded { schema, framed, budget: DECODED_BUDGET })
     }
 
     #[expect(clippy::map_identity, reason = "it shortens the items' lifetime")]

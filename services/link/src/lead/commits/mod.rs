@@ -52,7 +52,7 @@ pub(super) struct Commits<C: SourceCluster> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Look {
+enum ScanKind {
     Routine,
     /// For the sealed mirrors of a promotion.
     Last,
@@ -95,7 +95,7 @@ async fn round<S: Site>(lead: &Lead<S>) -> Result<()> {
             lead.commits.last_look_until.set(None);
         }
     } else if lead.commits.are_offered.get() == Some(false) && lead.has_mirror(Stage::is_copying) {
-        read = read_source_log(lead, Look::Routine).await;
+        read = read_source_log(lead, ScanKind::Routine).await;
     }
     store_arrived(lead).await.and(read)
 }
@@ -117,7 +117,7 @@ pub(super) async fn note_offer<S: Site>(
     asked_ms: i64,
 ) -> Result<()> {
     let after = query.unwrap_or_default().after;
-    add_offer(lead, offer, &after, asked_ms, &ended_topics(lead, Look::Routine)).await
+    add_offer(lead, offer, &after, asked_ms, &ended_topics(lead, ScanKind::Routine)).await
 }
 
 async fn add_offer<S: Site>(
@@ -151,8 +151,8 @@ async fn add_offer<S: Site>(
     .await
 }
 
-async fn read_source_log<S: Site>(lead: &Lead<S>, look: Look) -> Result<()> {
-    let ended = ended_topics(lead, look);
+async fn read_source_log<S: Site>(lead: &Lead<S>, scan: ScanKind) -> Result<()> {
+    let ended = ended_topics(lead, scan);
     let log = &mut *lead.commits.source_log.lock().await;
     let read = match log.read(&lead.control).await {
         Err(error) if remote::is_forbidden(&error) => {
@@ -168,7 +168,7 @@ async fn read_source_log<S: Site>(lead: &Lead<S>, look: Look) -> Result<()> {
 
     let is_rewound = lead.commits.is_rewound.take();
     // It stays set if this round fails, or gives way to a failover.
-    if lead.commits.must_repeat.replace(true) || is_rewound || look == Look::Last {
+    if lead.commits.must_repeat.replace(true) || is_rewound || scan == ScanKind::Last {
         log.repeat_news();
     }
     let report = log.take_news();
@@ -177,10 +177,10 @@ async fn read_source_log<S: Site>(lead: &Lead<S>, look: Look) -> Result<()> {
     let lacks_ends = topics.ends.values().any(Option::is_none);
     lead.commits.must_repeat.set(lacks_ends);
 
-    if look == Look::Last && lacks_ends {
+    if scan == ScanKind::Last && lacks_ends {
         return Err(Error::Unavailable("a partition of the source's last commits has no leader".to_owned()));
     }
-    if look == Look::Last && log.is_committing(&ended) {
+    if scan == ScanKind::Last && log.is_committing(&ended) {
         return Err(Error::Unavailable("the source is completing a commit".to_owned()));
     }
     read
@@ -235,7 +235,7 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>) -> Option<String> {
 
 /// Reads all commits again, because a producer with one epoch for many transactions reports no changes.
 async fn read_last<S: Site>(lead: &Lead<S>) -> Result<()> {
-    let ended = ended_topics(lead, Look::Last);
+    let ended = ended_topics(lead, ScanKind::Last);
     if lead.commits.are_offered.get() != Some(false) {
         let request = OfferRequest {
             topics: cuts::offered_topics(lead)?,
@@ -250,14 +250,14 @@ async fn read_last<S: Site>(lead: &Lead<S>) -> Result<()> {
             return check_whole(&offer, &ended);
         }
     }
-    read_source_log(lead, Look::Last).await
+    read_source_log(lead, ScanKind::Last).await
 }
 
 /// The source's topics that a promotion has drained. Only the last look certainly begins after the sealing.
-fn ended_topics<S: Site>(lead: &Lead<S>, look: Look) -> BTreeSet<String> {
+fn ended_topics<S: Site>(lead: &Lead<S>, scan: ScanKind) -> BTreeSet<String> {
     let image = lead.site.image();
     let ended = image.mirrors(lead.name()).filter(|(topic, mirror)| match mirror.stage {
-        Stage::Sealed => look == Look::Last,
+        Stage::Sealed => scan == ScanKind::Last,
         Stage::Promoted => !topic.succession.has_failed_over,
         _ => false,
     });

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 use thalweg_schema::json::Json;
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::wire::{Framed, SchemaKey, Side, is_key_subject};
 use thalweg_schema::{Origin, Rigor, Schema};
 
@@ -175,8 +175,11 @@ impl Decoder {
 
     fn decoded(&self, schema: &Schema, framed: &Framed<'_>) -> thalweg_schema::Result<Part> {
         let json = schema.decode(framed)?;
-        let origin =
-            if self.has_origins { schema.origin(framed, &json, Room::UNLIMITED)? } else { Origin::of(framed.key) };
+        let origin = if self.has_origins {
+            schema.origin(framed, &json, DecodeBudget::UNLIMITED)?
+        } else {
+            Origin::of(framed.key)
+        };
         Ok(Part { schema: Some(origin), json: Some(json), error: None })
     }
 

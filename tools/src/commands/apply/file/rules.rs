@@ -10,7 +10,7 @@ use thalweg_admin::access::{check_principal, principal};
 
 use super::node::{Fields, Member, Node};
 use super::{Map, Result, Tree, by_name};
-use crate::commands::access::rights::{Grant, fits, token_owner};
+use crate::commands::access::rights::{AclGrant, fits, token_owner};
 
 const RESOURCE_KEYS: [(&str, ResourceType); 5] = [
     ("topics", ResourceType::Topic),
@@ -95,7 +95,7 @@ fn read_entry(fields: &Fields<'_>, principal: &str) -> Result<Rules> {
         return Err(list.location.fail("the list of hosts is empty: leave it out for any host"));
     }
 
-    let grant = Grant { principal, permission, operations: &operations, resources: &resources, hosts: &hosts };
+    let grant = AclGrant { principal, permission, operations: &operations, resources: &resources, hosts: &hosts };
     if pattern.is_some() { Ok(grant.all_rules()) } else { grant.checked_rules().map_err(fields.location.blame()) }
 }
 

@@ -15,7 +15,7 @@ use serde_bytes::Bytes;
 use thalweg_columns::{Envelope, Layout, Route, error_layout, error_type, error_value};
 use thalweg_protocol::records::Record;
 use thalweg_schema::Schema;
-use thalweg_schema::limits::Room;
+use thalweg_schema::limits::DecodeBudget;
 use thalweg_schema::typed::{Reader, Scalar, Value};
 use thalweg_schema::wire::{Framed, SchemaKey, VALUE_HEADER};
 
@@ -27,7 +27,7 @@ use crate::global::Global;
 use crate::output::count;
 
 /// The memory of one decoded value.
-const VALUE_ROOM: Room = Room(1 << 30);
+const VALUE_BUDGET: DecodeBudget = DecodeBudget(1 << 30);
 /// Binary values can look like any number of ids and paths. Each costs a request to the registry.
 const FORMS_MAX: usize = 10_000;
 
@@ -149,7 +149,7 @@ impl Export {
                     let ((schema, reader), route) =
                         readers.get(*position).zip(routes.get(*position)).expect("it has a reader");
                     let framed = framed_value(&record).expect("it has a schema");
-                    let value = schema.decode_typed(reader, &framed, VALUE_ROOM);
+                    let value = schema.decode_typed(reader, &framed, VALUE_BUDGET);
                     value.map(|value| Some((route, value))).map_err(|error| misfit(framed.key, &error))
                 }
             };
