@@ -83,6 +83,8 @@ impl FromStr for LossKind {
     }
 }
 
+/// Something that a command would lose besides its purpose. A plan must list it here to need the operator's consent,
+/// because a remark refuses nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Loss {
     pub kind: LossKind,

@@ -56,4 +56,6 @@ pub use types::{
 pub use wire::WireError;
 
 /// A list that usually has one element, and then needs no allocation.
+///
+/// The path of small requests uses it for such lists, because `tests/broker/metrics/costs.rs` limits their allocations.
 pub type Few<T> = smallvec::SmallVec<T, 1>;

@@ -48,6 +48,9 @@ number! {
 }
 number! {
     /// Milliseconds since the Unix epoch, as Kafka writes them.
+    ///
+    /// The clock that gives them may step either way. A deadline is therefore an `Instant` or a `MonotonicMs`, and a
+    /// deletion by age needs the date on which the nodes agree (`agreed_date`).
     TimestampMs(i64)
 }
 

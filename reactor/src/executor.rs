@@ -309,6 +309,9 @@ impl<T> Future for Task<T> {
 
 /// Spawns a task of [`Class::Records`] on this core, and polls it once before returning.
 ///
+/// The first step can run past an `.await` whose answer another thread has already sent. A task that is spawned while a
+/// `RefCell` is borrowed must therefore yield first.
+///
 /// # Panics
 /// When the thread has no reactor.
 pub fn spawn<F: Future + 'static>(future: F) -> Task<F::Output>
@@ -376,6 +379,8 @@ pub fn poll_before_sleep(time_max: Duration) {
 
 /// Yields if the task has used up its time slice. A long loop calls this every few microseconds. Other executors
 /// have no slices.
+///
+/// Tasks are not preempted, so a long computation also belongs in [`Class::Background`] or on a worker thread.
 pub async fn yield_if_due() {
     if Local::try_current().is_some_and(|local| local.is_slice_over()) {
         yield_now().await;

@@ -40,6 +40,7 @@ pub enum StorageError {
     SegmentDamaged { file: PathBuf, position: u64, problem: String },
 
     /// The segment's files were replaced during the read, which must be repeated. Does not leave this crate.
+    /// A reader can get it after any `.await`.
     #[error("segment {} was replaced by its compacted form", file.display())]
     SegmentReplaced { file: PathBuf },
 

@@ -1,4 +1,6 @@
 //! Divides a walk over a core's replicas into steps, between which other tasks run.
+//!
+//! Every walk over all replicas needs a [`Stride`], because a node can have 100 000 of them.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};

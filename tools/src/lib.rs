@@ -2,6 +2,8 @@
 //!
 //! All traffic goes through `thalweg-client`. This crate has the commands that administer a cluster, and
 //! `base/` has the rest.
+//!
+//! A `release` build does not optimise this crate, so a loop over records belongs in `base/`.
 
 mod cli;
 mod commands;

@@ -55,6 +55,8 @@ pub fn check_kernel(config: &Config) -> Result<(), String> {
 }
 
 /// Raises the soft limits to the hard ones, and fails if the host cannot run the broker. Returns the limit on open files.
+///
+/// No reactor may start before this call, because the first one fixes the process's I/O back end.
 pub fn prepare_host(config: &Config) -> Result<usize, String> {
     let (open_files, locked_bytes) = (raise(Resource::Nofile), raise(Resource::Memlock));
     let limits = Limits { open_files, locked_bytes, owner: "the broker" };

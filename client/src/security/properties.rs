@@ -199,6 +199,8 @@ impl Properties {
     }
 
     /// The value of a property that has several spellings.
+    ///
+    /// Reading marks the property as used, and a warning later names every unused line about security.
     pub(super) fn get(&self, names: &[&str]) -> Option<&str> {
         self.take(names).map(|(_, value)| value)
     }

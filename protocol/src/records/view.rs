@@ -48,6 +48,7 @@ impl<'a> BatchView<'a> {
     }
 
     /// Whether a core may read all records in one step. An unknown codec fails at once.
+    /// A core decompresses any other batch only with a `Deadline`.
     pub fn is_light(&self) -> bool {
         self.header.attributes.compression().ok().is_none_or(|codec| compression::is_light(codec, self.body()))
     }

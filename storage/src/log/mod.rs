@@ -313,6 +313,7 @@ impl PartitionLog {
         self.tail.get(index).map(|entry| &entry.entry)
     }
 
+    /// The index up to which a flush may write. [`Self::committed_offset`] can be ahead of it on a leader.
     pub fn commit_index(&self) -> RaftIndex {
         self.commit
     }

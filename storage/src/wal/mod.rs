@@ -169,6 +169,8 @@ impl Wal {
     }
 
     /// The sequence up to which all records are durable.
+    ///
+    /// It says nothing about entries that are not logged yet. `Store::await_durable` and `Store::sync` cover those too.
     pub fn durable(&self) -> WalSequence {
         self.shared.state.borrow().durable
     }

@@ -147,6 +147,10 @@ impl GroupShard {
         if id.is_empty() || id.len() > STRING_LENGTH_MAX { Err(ErrorCode::InvalidGroupId) } else { Ok(()) }
     }
 
+    /// Returns the error for requests unless the shard is serving.
+    ///
+    /// The shard also stops serving while it follows a fork. An event that must not be lost then, such as a topic's
+    /// deletion, checks only the phase.
     pub(crate) fn check_serving(&self) -> Result<(), ErrorCode> {
         self.phase.check_serving()?;
         if self.is_behind() || self.lacks_followed_fork() { Err(ErrorCode::CoordinatorLoadInProgress) } else { Ok(()) }

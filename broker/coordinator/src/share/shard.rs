@@ -346,6 +346,9 @@ impl ShareStateShard {
     }
 
     /// Returns the error for requests unless the shard is serving.
+    ///
+    /// The shard also stops serving while it follows a fork. An event that must not be lost then, such as a topic's
+    /// deletion, checks only the phase.
     pub fn check_serving(&self) -> Result<(), ErrorCode> {
         self.phase.check_serving()?;
         if self.following.is_behind() { Err(ErrorCode::CoordinatorLoadInProgress) } else { Ok(()) }

@@ -104,6 +104,8 @@ fn lines(mistakes: &[Mistake]) -> String {
 
 impl Config {
     /// Reads `path`, if given, and then `overrides` (each `key=value`), which take precedence. It knows no service's keys.
+    ///
+    /// `Config::service` panics on the result, so a test of a service passes its table to [`Config::load_in`].
     pub fn load(path: Option<&Path>, overrides: &[String]) -> Result<Loaded, ConfigError> {
         Self::load_in(BrokerTable::default(), &Environment::default(), path, overrides)
     }

@@ -35,6 +35,9 @@ impl Command {
 
 /// A change to the cluster's metadata. Its effect is decided when it is applied, in log order.
 ///
+/// A command that adds to the metadata needs its share in `footprint.rs`. A command that starts another history of a
+/// partition is proposed through `ClusterImage::forking`.
+///
 /// **Invariant:** applying a command twice is harmless, because the proposer retries after a lost response.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case", deny_unknown_fields)]

@@ -128,6 +128,9 @@ pub struct Topic {
     pub is_factor_chosen: bool,
     pub partitions: Vec<PartitionInfo>,
     /// The topic's overrides. Other settings follow the broker's defaults.
+    ///
+    /// From cluster level 7 on, the topic's marks are not among them. Settings that leave the cluster come from
+    /// `configs_with_marks`. `OwnTopic::enforce` overrules the settings of the cluster's own topics.
     pub configs: BTreeMap<String, String>,
     pub marks: Marks,
     /// Present if a link copies this topic, or has promoted it.

@@ -33,6 +33,9 @@ pub struct Violation {
 }
 
 /// The bounds of one space, as they apply to one of its topics.
+///
+/// Every request that creates or changes a topic for a client must check them. Links and restores are not bound by
+/// them.
 #[derive(Clone, Copy)]
 pub struct TopicRules<'a> {
     pub space: &'a Space,

@@ -11,6 +11,8 @@ use super::Proof;
 pub trait Host {
     /// Proposes a batch to the partition's Raft group.
     ///
+    /// The caller adds the entry to the log at once, and does not wait for Raft's ready (ADR 0005).
+    ///
     /// # Errors
     /// Fails if this replica is not the leader, or if too much data is uncommitted.
     fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError>;

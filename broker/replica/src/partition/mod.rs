@@ -366,6 +366,8 @@ impl Partition {
         self.traffic
     }
 
+    /// The end of the records that readers see. With write caching it passes the commit, so these records can be lost.
+    /// A step that must not be undone uses [`Self::committed_offset`], or waits for a `ServedEnd`.
     #[inline]
     pub fn high_watermark(&self) -> KafkaOffset {
         self.log.borrow().high_watermark()

@@ -63,6 +63,8 @@ impl Roster {
 
 impl Partition {
     /// Asks for visits until the partition is at rest.
+    ///
+    /// Housekeeping visits only active partitions. Every change that gives it work without a Raft ready must call this.
     #[inline]
     pub(crate) fn activate(&mut self) {
         if !std::mem::replace(&mut self.listing.is_active, true) {

@@ -26,6 +26,8 @@ use super::segment_transfers::PieceRequest;
 use crate::partition::Host;
 
 /// A handle to a broker's core, or to a core of the simulation.
+///
+/// All code in `replication` takes its time, its sleeps and its tasks from here. Otherwise a seed does not repeat.
 pub trait ReplicaHost: Host + Clone + 'static {
     fn replicas(&self) -> &ReplicaSet;
 

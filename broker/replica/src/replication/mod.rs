@@ -66,6 +66,7 @@ pub struct ReplicaSet {
     pub node: NodeId,
     pub raft: RefCell<MultiRaft>,
     /// The open replicas. A fenced replica has a log in the store, but no partition and no Raft group.
+    /// The same holds for a replica that a recovery has kept, while it waits for the remote store (ADR 0060).
     pub partitions: RefCell<GroupMap<PartitionRef>>,
     pub roster: Rc<Roster>,
     topic_configs: RefCell<TopicConfigs>,
@@ -166,6 +167,9 @@ impl ReplicaSet {
     }
 
     /// Begins the proof that this replica serves, and has no successor. A sole voter needs no round.
+    ///
+    /// Every read that must be current needs this proof, because a paused or isolated leader still believes that it
+    /// leads.
     pub fn prove_leadership(&self, group: GroupId) -> Proof {
         if !self.serves(group) {
             return Proof::refused();

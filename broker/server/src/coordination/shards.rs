@@ -59,6 +59,9 @@ impl<S: Kind> ShardHost<S> for Core {
 
 impl Core {
     /// Passes a request to a partition's shard, and waits for the response.
+    ///
+    /// The response waits for a proof of leadership, which takes a round trip between nodes. Join several such calls
+    /// instead of awaiting them one by one.
     pub async fn ask_shard<S: Kind, K: ReplyKind<Response = S::Response>>(
         self,
         group: GroupId,
@@ -83,6 +86,8 @@ impl Core {
     }
 
     /// Returns the shard of a partition, for a read. It has all that any coordinator had acknowledged before the call.
+    ///
+    /// The proof of that takes a round trip between nodes, so join several such calls.
     pub async fn shard<S: Kind>(&self, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
         let hosted = self.loaded_shard::<S>(group).await?;
         self.replicas.prove_leadership(group).await.map_err(|_| ErrorCode::NotCoordinator)?;

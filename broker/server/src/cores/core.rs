@@ -131,6 +131,7 @@ impl Core {
         (0..self.shared.cores).map(CoreId)
     }
 
+    /// The core that owns the group's replica now. Replicas migrate between cores, so ask again instead of keeping it.
     pub fn owner(&self, group: GroupId) -> CoreId {
         CoreId(self.replicas.migrations.owners.borrow().of(group, self.shared.cores))
     }
@@ -141,6 +142,9 @@ impl Core {
     }
 
     /// The newest image of the cluster that this core knows.
+    ///
+    /// Two calls can give different images even without an `.await` between them. The later one then has further
+    /// topics.
     pub fn image(&self) -> Arc<ClusterImage> {
         Arc::clone(&self.view.image())
     }

@@ -1,5 +1,11 @@
 //! Request handlers, in one folder per area. Each Kafka API has a file named after its key, such as
 //! `produce/k00_produce.rs`. Files without a key hold supporting code.
+//!
+//! A handler must not hold its core for a time that a client chooses. An administrative handler runs its loops in
+//! `Context::compute` or `Context::apart`, and commits through `changes::Changes`. Other handlers loop with
+//! `stepwise`, and give a coordinator a long list in `pieces`. A message quotes a client's text with `Quoted`.
+//!
+//! A handler is dropped when its client disconnects, so an audited change runs in `Context::run_to_end`.
 
 pub(crate) mod audited;
 pub mod capacity;

@@ -35,6 +35,7 @@ pub fn group_of(topic: &Result<Arc<Topic>, ErrorCode>, index: i32) -> Result<Gro
 /// error if it does not exist, its owner is stopping, or the operation `needed` is denied on its topic.
 ///
 /// `execute` runs only after the partition's leader has proven that it has no successor.
+/// That takes a round trip between nodes, so join several such calls.
 pub async fn ask_owners<Q, A, F, Fut>(
     context: &Context,
     needed: Option<Operation>,

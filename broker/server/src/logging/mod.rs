@@ -2,6 +2,9 @@
 //!
 //! An event passes [`levels`] and the flood limit, becomes one line, and goes to stderr and to the ring of recent lines.
 //!
+//! Operators rely on the names of the loggers on that page. A module that writes their lines from another path names
+//! the logger as its `target`.
+//!
 //! Three field names have a fixed meaning:
 //! - `%group` with a number is a Raft group. The line gains its topic and partition. Pass a client's group as `&str`.
 //! - `node` is the node that the line is about. The writing node is added here.

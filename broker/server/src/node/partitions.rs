@@ -50,6 +50,8 @@ pub(super) async fn open(core: &Core) -> usize {
     logs.len()
 }
 
+/// Starts every task that acts on partitions. Such a task must not start earlier: below cluster level 6, and at a
+/// node's first start, the replicas open only after the gate.
 pub(super) fn run_tasks(core: &Core) {
     if core.shared.is_stopping() {
         return;

@@ -237,6 +237,8 @@ impl PartitionLog {
 
     /// Returns Raft's copy of an entry as it may be sent to another replica. A placeholder is replaced by the repaired
     /// batch, and gives `None` if that is not in memory.
+    ///
+    /// Every entry that is sent must pass here, because Raft's copy of an unreadable direct append stays zeros.
     pub fn sendable(&self, entry: &LogEntry) -> Option<LogEntry> {
         let is_intact = |entry: &LogEntry| {
             entry.kind != EntryKind::Batch || BatchView::first(&entry.data).and_then(|batch| batch.check_crc()).is_ok()

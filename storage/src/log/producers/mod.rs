@@ -92,6 +92,7 @@ impl PartialEq for Version {
 type Entries = GenericOrdMap<ProducerId, Version, RcK>;
 
 /// All producers of one partition. A clone takes constant time, and shares their memory.
+/// A walk that yields in between can therefore go over a clone.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerState {
     entries: Entries,

@@ -1,4 +1,7 @@
 //! A segment's metadata: its position in the log, size, timestamps and, while it is active, write progress.
+//!
+//! A compacted segment has gaps in its offsets, also at its end. Its end is therefore its `next_offset`, and does not
+//! follow from its last batch.
 
 pub(super) mod block_tail;
 pub(super) mod file_names;

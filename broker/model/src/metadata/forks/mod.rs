@@ -2,6 +2,7 @@
 //!
 //! [`Command::Fork`] records them in the same step as the change that lets the new history begin. Partitions,
 //! coordinators and the registry then follow the record, each on its own.
+//! Any further state that keeps a partition's offsets or leader epochs must follow it too.
 
 mod failbacks;
 mod lost;

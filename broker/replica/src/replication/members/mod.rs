@@ -1,4 +1,6 @@
 //! Aligns the membership of the Raft groups that this core leads with the image. `steps` decides each change.
+//!
+//! A removed replica goes on acknowledging entries until its node learns of the removal.
 
 mod steps;
 
