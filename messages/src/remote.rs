@@ -254,11 +254,14 @@ pub struct ListedCut {
     pub stale_partitions: usize,
 }
 
-/// The topics that the store has and a node's metadata lacks. Each was deleted, or created without that node.
+/// The topics that the store has and a node's metadata lacks, in whole or in part. Each was deleted, or was created or
+/// given partitions without that node.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UnknownTopics {
     pub node: i32,
     pub topics: Vec<StoredTopic>,
+    /// The date of the newest cut, which has the topics with names.
+    pub cut_ms: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -266,6 +269,10 @@ pub struct StoredTopic {
     pub id: Uuid,
     /// `None` for a tiered topic that the newest cut lacks, because only cuts have names.
     pub name: Option<String>,
+    /// The number of its partitions, as far as the store shows it.
+    pub partitions: usize,
+    /// The number of those that the node knows.
+    pub known_partitions: usize,
 }
 
 /// The groups' offsets that a recovery from a node's metadata loses, because their coordinators' topic was created
@@ -275,6 +282,7 @@ pub struct UnknownOffsets {
     pub node: i32,
     /// The node lacks `__consumer_offsets`, so it knows no group at all.
     pub lacks_groups: bool,
+    pub has_store: bool,
     pub offsets: Vec<StoredOffset>,
 }
 

@@ -1,5 +1,6 @@
 //! The CPUs and memory that this process may use: the host's, or less under the limits of its control groups.
 
+mod fstab;
 mod mounts;
 
 use std::fs;

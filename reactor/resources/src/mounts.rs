@@ -49,16 +49,6 @@ impl Mount {
         Self::parse_all(&fs::read(root.join("proc/self/mountinfo")).unwrap_or_default())
     }
 
-    /// The mount point that `/etc/fstab` has for an absolute path without links, if nothing is mounted there.
-    /// `root` is the parent of `etc` and `proc`.
-    pub fn missing_for(root: &Path, path: &Path) -> Option<PathBuf> {
-        let present = Self::holding(&Self::all(root), path)?.point.clone();
-        let table = fs::read(root.join("etc/fstab")).ok()?;
-        let planned = table.split(|byte| *byte == b'\n').filter_map(planned_point);
-        let deepest = planned.filter(|point| path.starts_with(point)).max_by_key(|point| point.components().count())?;
-        (!present.starts_with(&deepest)).then_some(deepest)
-    }
-
     fn parse_all(lines: &[u8]) -> Vec<Self> {
         lines.split(|byte| *byte == b'\n').filter_map(Self::parse).collect()
     }
@@ -80,17 +70,8 @@ impl Mount {
     }
 }
 
-/// The second field of a line of fstab(5).
-fn planned_point(line: &[u8]) -> Option<PathBuf> {
-    let mut fields = line.split(u8::is_ascii_whitespace).filter(|field| !field.is_empty());
-    if fields.next()?.starts_with(b"#") {
-        return None;
-    }
-    fields.next().map(unescape)
-}
-
 /// The kernel writes a space, tab, line feed or backslash as three octal digits.
-fn unescape(mut field: &[u8]) -> PathBuf {
+pub(crate) fn unescape(mut field: &[u8]) -> PathBuf {
     let mut path = Vec::with_capacity(field.len());
     loop {
         let (byte, rest) = match field {
@@ -133,32 +114,6 @@ mod tests {
         assert_eq!(find(None, "/home").unwrap().source, Path::new("/dev/vda"));
         assert_eq!(find(None, "/mnt/fast disk\\/data").unwrap().file_system, "btrfs");
         assert_eq!(find(None, "/proc/1").unwrap().file_system, "tmpfs");
-    }
-
-    #[test]
-    fn a_mount_point_of_fstab_is_missing_until_something_is_mounted_there() {
-        let table = "\
-# /dev/sdz /home ext4
-/dev/vda / ext4 defaults 0 1
-/dev/sda1\t/data/  xfs noatime 0 2
-UUID=1 /data/second xfs nofail 0 2
-UUID=2 /mnt/slow\\040disk xfs nofail 0 2
-/swapfile none swap sw 0 0
-";
-        let root = tempfile::tempdir().unwrap();
-        for (name, content) in [("etc/fstab", table.as_bytes()), ("proc/self/mountinfo", MOUNTS)] {
-            let path = root.path().join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, content).unwrap();
-        }
-        let missing = |path| Mount::missing_for(root.path(), Path::new(path));
-
-        assert_eq!(missing("/home/kafka"), None);
-        assert_eq!(missing("/data/kafka"), None);
-        assert_eq!(missing("/data/deep/kafka"), None);
-        assert_eq!(missing("/data/secondary"), None);
-        assert_eq!(missing("/data/second/kafka"), Some("/data/second".into()));
-        assert_eq!(missing("/mnt/slow disk"), Some("/mnt/slow disk".into()));
     }
 
     #[test]

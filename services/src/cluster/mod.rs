@@ -16,7 +16,7 @@ pub use thalweg_coordinator::group::{GroupReset, TopicReset};
 pub use thalweg_coordinator::{NO_OFFSET, ResetRule};
 use thalweg_messages::link::{Cut, CutStep, GroupOffset, Survey};
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, Command, Link};
+use thalweg_model::metadata::{ClusterImage, Command, Link, PartitionInfo};
 use uuid::Uuid;
 
 pub use self::error::{Error, Result};
@@ -80,6 +80,12 @@ pub trait Cluster: Clone + 'static {
 pub struct Members {
     pub controller: Option<i32>,
     pub up: Vec<i32>,
+}
+
+impl Members {
+    pub fn has_leader_of(&self, partition: &PartitionInfo) -> bool {
+        partition.leadership.leader().node.is_some_and(|node| self.up.contains(&node.0))
+    }
 }
 
 #[derive(Clone, Debug)]

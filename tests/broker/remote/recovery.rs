@@ -102,12 +102,17 @@ fn a_partition_without_any_replica_continues_from_the_store() {
     assert_eq!(site.read("archive", 0), values(0..140));
 }
 
-/// Leaves the sign of life of another copy of the cluster in the store, and claims the folder.
-fn claim_beside_copy(site: &Site, store: &Path) {
+/// Leaves the sign of life of another copy of the cluster in the store.
+fn leave_sign(store: &Path, label: &str) {
     let mark = stored(store, "").into_iter().find(|file| file.ends_with("cluster")).unwrap();
     let signs = mark.with_file_name("signs");
     fs::create_dir_all(&signs).unwrap();
-    fs::write(signs.join("000000000000001-of-a-copy"), "node 1").unwrap();
+    fs::write(signs.join(format!("000000000000001-{label}")), "node 1").unwrap();
+}
+
+/// That copy is ahead of this cluster.
+fn claim_beside_copy(site: &Site, store: &Path) {
+    leave_sign(store, "0-1000-0123456789abcdef0123456789abcdef");
     site.says("remote claim", "has claimed");
 }
 
@@ -117,8 +122,21 @@ fn a_recovery_takes_no_records_from_before_a_claim() {
     let (_cluster, site) = with_lost_archive(store.path());
     claim_beside_copy(&site, store.path());
 
-    site.refuses(&format!("{RECOVER} --execute"), "waits for the remote store");
+    site.says(RECOVER, "this recovery cannot take them");
+    site.refuses(&format!("{RECOVER} --execute"), "`--accept removed-records`");
+    site.refuses(&format!("{RECOVER} --execute --accept removed-records"), "waits for the remote store");
     site.says("remote status", "may be those of another copy of this cluster");
+}
+
+#[test]
+fn a_copy_that_is_behind_cannot_be_claimed_away_before_a_recovery() {
+    let store = scratch_dir();
+    let (_cluster, site) = with_lost_archive(store.path());
+    leave_sign(store.path(), "of-a-copy");
+
+    site.refuses("remote claim", "archive-0 has no leader");
+    eventually(|| site.try_run(&format!("{RECOVER} --execute")));
+    eventually(|| site.try_run("remote claim"));
 }
 
 #[test]
@@ -349,7 +367,7 @@ fn a_recovery_from_a_stale_node_shows_what_only_a_cut_has() {
     cluster.node(3).spawn();
     let kept = Site::at(cluster.node(3).bootstrap());
     let preview = kept.says("cluster recover --metadata", "the remote store has topics that node 3 lacks");
-    let restorable: Vec<_> = preview.lines().filter(|line| line.contains("`thalweg topic restore`")).collect();
+    let restorable: Vec<_> = preview.lines().filter(|line| line.contains("`thalweg topic restore ")).collect();
     assert!(restorable.len() == 1 && restorable[0].contains("late"), "{preview}");
     eventually(|| kept.try_run("cluster recover --metadata --keep 3 --execute"));
 
@@ -378,6 +396,8 @@ fn a_recovery_from_a_node_that_missed_the_first_groups_prints_their_offsets() {
 
     stop_third(&mut cluster);
     site.commit("billing", "orders", 4);
+    eventually(|| site.try_run("topic alter orders --partitions 2"));
+    eventually(|| site.try_run("group reset-offsets billing --topic orders:1 --to-earliest --execute"));
     eventually(|| site.try_run("group reset-offsets jobs --topic orders --to-offset 2 --share --execute"));
     let mut names = 0..;
     eventually(|| site.try_run(&format!("backup create try-{}", names.next().unwrap())));
@@ -391,7 +411,22 @@ fn a_recovery_from_a_node_that_missed_the_first_groups_prints_their_offsets() {
     let preview = kept.says(recover, "billing,orders,0,4");
     assert!(preview.contains("jobs,orders,0,2") && preview.contains("has no groups"), "{preview}");
     kept.refuses(&format!("{recover} --execute"), "`--accept missing-offsets`");
-    kept.says(&format!("{recover} --execute --accept missing-offsets"), "billing,orders,0,4");
+    let report = kept.says(&format!("{recover} --execute --accept missing-offsets"), "billing,orders,0,4");
+    assert!(!report.contains(",orders,1,"), "{report}");
+
+    let way_back = report.split('`').find_map(|part| part.strip_prefix("thalweg topic restore orders")).unwrap();
+    let restore = format!("topic restore orders{way_back}");
+    eventually(|| kept.try_run("cluster recover orders:0 --keep 3 --execute"));
+    for replaced in [1, 2] {
+        restart_empty(cluster.node(replaced));
+    }
+
+    let offsets = store.path().join("offsets.csv");
+    fs::write(&offsets, report.lines().find(|line| line.starts_with("billing,")).unwrap()).unwrap();
+    eventually(|| kept.try_run(&format!("group reset-offsets billing --from-file {} --execute", offsets.display())));
+    kept.says("group lag billing", "lag 1");
+    eventually(|| kept.try_run(&restore));
+    assert_eq!(kept.read("NAME", 1), Vec::<String>::new());
 }
 
 #[test]

@@ -12,8 +12,7 @@ pub fn refuse_unmounted(log_dirs: &[PathBuf]) -> Result<(), String> {
     }
 
     for dir in log_dirs {
-        let Some(path) = without_links(dir) else { continue };
-        if let Some(point) = Mount::missing_for(Path::new("/"), &path) {
+        if let Some(point) = Mount::missing_for(Path::new("/"), dir) {
             return Err(format!(
                 "the data directory {} is empty, and /etc/fstab has a drive for {} that is not mounted; mount it, or \
                  remove its line to start without its data",
@@ -23,12 +22,4 @@ pub fn refuse_unmounted(log_dirs: &[PathBuf]) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-/// The directory need not exist yet.
-fn without_links(dir: &Path) -> Option<PathBuf> {
-    let dir = std::path::absolute(dir).ok()?;
-    let existing = dir.ancestors().find(|ancestor| ancestor.exists())?;
-    let rest = dir.strip_prefix(existing).ok()?;
-    Some(existing.canonicalize().ok()?.join(rest))
 }

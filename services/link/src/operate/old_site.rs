@@ -79,7 +79,8 @@ impl<'a> Fencing<'a> {
         } else if !self.is_on() {
             "the old site is not fenced, because this cluster is below level 7; keep its producers stopped"
         } else {
-            "the old site is fenced as soon as it answers, and then refuses writes to these topics"
+            "the old site is fenced as soon as it answers, and then refuses writes to these topics, unless they were \
+             deleted and created again there"
         })
     }
 

@@ -5,6 +5,7 @@
 
 use thalweg_messages::remote::Report;
 use thalweg_model::metadata::{ClusterImage, RemoteCommand};
+use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::io::PlantedBug;
 use uuid::Uuid;
@@ -172,6 +173,23 @@ fn has_token(file: &File, token: Uuid) -> bool {
     Sign::parse(&file.label).is_some_and(|sign| sign.token == token)
 }
 
+/// A recovery takes the store's records beside a copy that is behind, such as the nodes that a recovery of the metadata
+/// gave up. After a claim it takes only those that a leader has listed again.
+async fn check_all_led<S: Site>(shared: &Shared<S>) -> Result<()> {
+    let members = shared.site.members().await;
+    let image = shared.site.image();
+    for topic in image.topics.values().filter(|topic| may_be_uploaded(topic)) {
+        if let Some(index) = topic.partitions.iter().position(|info| !members.has_leader_of(info)) {
+            return Err(Error::Invalid(format!(
+                "{}-{index} has no leader, and after a claim its recovery could not take its records from the store; \
+                 bring it back or recover it first",
+                topic.name
+            )));
+        }
+    }
+    Ok(())
+}
+
 impl<S: Site> Lead<S> {
     /// Removes the foreign signs. A copy that still runs writes another.
     pub(super) async fn claim(&self) -> Result<Report> {
@@ -179,11 +197,15 @@ impl<S: Site> Lead<S> {
         let shared = &self.shared;
         let owner = shared.owner()?;
         let folder = folder_name(owner);
-        let foreign = read(shared, owner).await?.foreign;
+        let Signs { foreign, rivalry, .. } = read(shared, owner).await?;
         let Some(last) = foreign.last() else {
             let remark = format!("the folder {folder} has no sign of life of another copy of this cluster");
             return Ok(Report { remarks: vec![remark], ..Report::default() });
         };
+
+        if rivalry == Some(Rivalry::Foreign) {
+            check_all_led(shared).await?;
+        }
 
         let mut round = 0;
         for kind in [Kind::Cuts, Kind::Backups] {

@@ -223,12 +223,14 @@ async fn preview_of<S: Site>(
 
     let copies = search.copies(shared, topic, PartitionIndex(index)).await?;
     let latest = decide::latest(&copies.all).filter(|latest| latest.end > KafkaOffset::ZERO);
+    let is_own = decide::latest(&copies.own).map(|own| own.end) == latest.as_ref().map(|latest| latest.end);
+    let takes_from_store = Sources::of(&image, &shared.site.settings(), info.group) == Sources::ReplicaAndStore;
     Ok(latest.map(|latest| StoredPartition {
         topic: name,
         partition: index,
         start_offset: latest.start.0,
         end_offset: latest.end.0,
         epoch: latest.last_epoch().map(|epoch| epoch.0),
-        is_recoverable: Sources::of(&image, &shared.site.settings(), info.group) == Sources::ReplicaAndStore,
+        is_recoverable: takes_from_store && is_own,
     }))
 }

@@ -16,16 +16,26 @@ pub(crate) async fn preview_topics<S: Site>(shared: &Shared<S>, folder: Option<u
     let searching = async {
         shared.bucket.check_mark(owner).await?;
         let with_heads = heads::list(shared, owner).await?;
-        let mut names: BTreeMap<_, _> = with_heads.keys().map(|partition| (partition.topic, None)).collect();
-
         let mut files = shared.bucket.cuts_and_backups(owner).await?;
-        if let Some((_, cut)) = shared.take_newest(&mut files).await? {
-            names.extend(cut.topics.into_iter().filter_map(|saved| Some((saved.id?, Some(saved.name)))));
-        }
-        Ok(names)
+        Ok((with_heads, shared.take_newest(&mut files).await?))
     };
+    let (with_heads, newest) = within_preview_time(shared, searching).await?;
 
-    let names = within_preview_time(shared, searching).await?;
-    let topics = names.into_iter().map(|(id, name)| StoredTopic { id, name }).collect();
-    Ok(UnknownTopics { node: shared.site.node(), topics })
+    let mut topics = BTreeMap::new();
+    let mut add = |id, name: Option<&String>, partitions: usize| {
+        let topic = topics.entry(id).or_insert(StoredTopic { id, name: None, partitions, known_partitions: 0 });
+        topic.name = name.cloned();
+        topic.partitions = topic.partitions.max(partitions);
+    };
+    for partition in with_heads.keys() {
+        add(partition.topic, None, partition.index.0 as usize + 1);
+    }
+    for saved in newest.iter().flat_map(|(_, cut)| &cut.topics) {
+        if let Some(id) = saved.id {
+            add(id, Some(&saved.name), saved.partitions.len());
+        }
+    }
+
+    let cut_ms = newest.map(|(_, cut)| cut.taken_ms);
+    Ok(UnknownTopics { node: shared.site.node(), topics: topics.into_values().collect(), cut_ms })
 }

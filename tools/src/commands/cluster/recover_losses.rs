@@ -2,7 +2,8 @@
 
 use thalweg_messages::admin::{LeftReplica, LeftState, Leftover, MetadataNode, MetadataReport, StoredPartition};
 use thalweg_messages::loss::{Loss, LossKind};
-use thalweg_messages::remote::{StoredOffsets, UnknownOffsets};
+use thalweg_messages::remote::{StoredOffsets, StoredTopic, UnknownOffsets, UnknownTopics};
+use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_text::time::format_ms;
 
 /// The end of a log. As in Raft, the epoch counts first.
@@ -118,18 +119,32 @@ pub(super) fn of_metadata(metadata: &MetadataReport, node: i32) -> Vec<Loss> {
 
 /// The groups' offsets whose coordinators' topic was created without the kept node.
 pub(super) fn of_coordinator_topics(metadata: &MetadataReport, node: i32, unknown: &UnknownOffsets) -> Option<Loss> {
-    // The responding node has looked at its own metadata, which proves something only if the kept node has it all.
-    let is_ahead = metadata_end(metadata, unknown.node) > metadata_end(metadata, node);
-    if unknown.offsets.is_empty() && !is_ahead {
+    // The responding node has compared the store with its own metadata.
+    let is_other_log = metadata_end(metadata, unknown.node) != metadata_end(metadata, node);
+    if unknown.offsets.is_empty() && !(is_other_log && unknown.has_store) {
         return None;
     }
 
     let detail = if unknown.node == node {
         format!("node {node} lacks groups' offsets that a cut has; set the printed offsets before those groups return")
     } else {
-        format!("node {node} may lack the topic with the groups' offsets; to find out, set `-b` to that node")
+        format!("node {node} may lack topics or groups' offsets that a cut has; to find out, set `-b` to that node")
     };
     Some(Loss::new(LossKind::MissingOffsets, "the metadata", detail))
+}
+
+/// The first registration after the recovery begins another `_schemas`, which no restore replaces.
+pub(super) fn of_schemas(stored: &UnknownTopics) -> Option<Loss> {
+    let is_schemas = |topic: &StoredTopic| topic.name.as_deref() == Some(SCHEMAS_TOPIC);
+    if !stored.topics.iter().any(is_schemas) {
+        return None;
+    }
+
+    let detail = format!(
+        "node {} lacks the schemas that a cut has; restore them before any producer registers a schema",
+        stored.node
+    );
+    Some(Loss::new(LossKind::RemovedRecords, format!("topic {SCHEMAS_TOPIC}"), detail))
 }
 
 pub(super) fn of_unknown_coordinator_topics(node: i32) -> Loss {
@@ -248,21 +263,26 @@ mod tests {
     }
 
     #[test]
-    fn only_the_kept_node_or_one_behind_it_can_rule_lost_offsets_out() {
+    fn only_a_node_with_the_kept_log_can_rule_lost_offsets_out() {
         let node = |node, index| MetadataNode { node, votes: true, term: Some(2), index: Some(index) };
-        let nodes = vec![node(1, 7), node(2, 8), node(3, 9)];
+        let nodes = vec![node(1, 7), node(2, 8), node(3, 9), node(4, 8)];
         let metadata = MetadataReport { leader: None, refused: None, nodes, changes: Vec::new() };
         let offset = UnsetOffset { group: "g".into(), is_share: false, topic: "t".into(), partition: 0, offset: 4 };
         let stored = StoredOffset { topic_id: uuid::Uuid::nil(), offset };
         let detail = |responding, count| {
-            let unknown = UnknownOffsets { node: responding, lacks_groups: true, offsets: vec![stored.clone(); count] };
+            let unknown = UnknownOffsets {
+                node: responding,
+                lacks_groups: true,
+                has_store: true,
+                offsets: vec![stored.clone(); count],
+            };
             of_coordinator_topics(&metadata, 2, &unknown).map_or_else(String::new, |loss| loss.detail)
         };
 
-        assert_eq!(detail(1, 0), "");
+        assert_eq!(detail(4, 0), "");
         assert_eq!(detail(2, 0), "");
         assert!(detail(2, 1).starts_with("node 2 lacks"));
-        assert!(detail(1, 1).starts_with("node 2 may lack"));
+        assert!(detail(1, 0).starts_with("node 2 may lack"));
         assert!(detail(3, 0).starts_with("node 2 may lack"));
     }
 }

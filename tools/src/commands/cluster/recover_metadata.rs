@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 use thalweg_messages::admin::{AdminReply, AdminRequest, MetadataNode, MetadataReport};
 use thalweg_messages::loss::{Consent, Losses};
-use thalweg_messages::remote::{StoreReply, StoreRequest, UnknownOffsets, UnknownTopics, UnsetOffset};
+use thalweg_messages::remote::{StoreReply, StoreRequest, StoredTopic, UnknownOffsets, UnknownTopics, UnsetOffset};
 use thalweg_protocol::uuid_text;
 use thalweg_tools_base::consent;
 
@@ -52,6 +52,7 @@ pub(super) fn run(global: &Global, keep: Option<i32>, execute: bool, consent: &C
     if let Some(node) = keep {
         check(&metadata, node)?;
         losses.extend(recover_losses::of_metadata(&metadata, node));
+        losses.extend(recover_losses::of_schemas(&stored));
         match unknown_offsets(&mut cluster) {
             Ok(unknown) => {
                 losses.extend(recover_losses::of_coordinator_topics(&metadata, node, &unknown));
@@ -147,23 +148,30 @@ fn store_text_of(report: &Report) -> String {
     if let Some(problem) = &report.store_problem {
         return format!("the topics in the remote store are unknown: {problem}\n");
     }
-    let UnknownTopics { node, topics } = &report.stored;
+    let UnknownTopics { node, topics, cut_ms } = &report.stored;
     if topics.is_empty() {
         return String::new();
     }
 
-    let mut table = Table::new(["topic", "id", "way back"]);
+    let mut table = Table::new(["topic", "id", "lacking partitions", "way back"]);
     for topic in topics {
-        let (name, way_back) = match &topic.name {
-            Some(name) => (name.as_str(), "`thalweg topic restore`"),
-            None => ("-", "none, unless an earlier cut or backup has it; `thalweg log dump` reads its objects"),
-        };
-        table.row([name.to_owned(), uuid_text(topic.id.as_bytes()), way_back.to_owned()]);
+        let name = topic.name.clone().unwrap_or_else(|| "-".to_owned());
+        let lacking = format!("{} of {}", topic.partitions - topic.known_partitions, topic.partitions);
+        table.row([name, uuid_text(topic.id.as_bytes()), lacking, way_back(topic, *cut_ms)]);
     }
     format!(
-        "the remote store has topics that node {node} lacks, because they were deleted or created without it:\n{}",
+        "the remote store has topics that node {node} lacks, because they were created, grown or deleted without it:\n{}",
         table.render()
     )
+}
+
+/// It names the cut, because a later one may have the topic without these records.
+fn way_back(topic: &StoredTopic, cut_ms: Option<i64>) -> String {
+    let Some((name, cut_ms)) = topic.name.as_ref().zip(cut_ms) else {
+        return "none, unless an earlier cut or backup has it; `thalweg log dump` reads its objects".to_owned();
+    };
+    let other_name = if topic.known_partitions > 0 { " --as NAME" } else { "" };
+    format!("`thalweg topic restore {name} --at {}{other_name}`", format_ms(cut_ms))
 }
 
 fn nodes_of(metadata: &MetadataReport) -> String {

@@ -3,6 +3,7 @@
 use thalweg_messages::remote::{StoreReply, StoreRequest, StoreStatus, UnknownOffsets, UnknownTopics};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 
 use crate::refused::Refused;
@@ -45,7 +46,10 @@ async fn unknown_topics(context: &Context) -> Result<StoreReply, Refused> {
     }
     let mut reply = ask_store(context, StoreRequest::UnknownTopics { folder }).await?;
     if let StoreReply::UnknownTopics(unknown) = &mut reply {
-        unknown.topics.retain(|topic| image.topic_by_id(topic.id).is_none());
+        for stored in &mut unknown.topics {
+            stored.known_partitions = image.topic_by_id(stored.id).map_or(0, |topic| topic.partitions.len());
+        }
+        unknown.topics.retain(|stored| stored.known_partitions < stored.partitions);
     }
     Ok(reply)
 }
@@ -64,9 +68,15 @@ async fn unknown_offsets(context: &Context) -> Result<UnknownOffsets, Refused> {
         offsets = stored.offsets;
     }
     offsets.retain(|stored| lacks_groups || stored.offset.is_share);
-    // `topic restore` sets the offsets in a topic that the node lacks. They would skip records of its namesake.
-    offsets.retain(|stored| image.topic_by_id(stored.topic_id).is_some());
-    Ok(UnknownOffsets { node: context.core.shared.config.node_id.0, lacks_groups, offsets })
+    // `topic restore` sets the offsets in a partition that the node lacks. They would skip records of its namesake.
+    offsets.retain(|stored| {
+        let topic = image.topic_by_id(stored.topic_id);
+        topic.is_some_and(|topic| topic.partition(PartitionIndex(stored.offset.partition)).is_some())
+    });
+
+    let shared = &context.core.shared;
+    let has_store = folder.is_some() || shared.services.hooks.store.get().is_some();
+    Ok(UnknownOffsets { node: shared.config.node_id.0, lacks_groups, has_store, offsets })
 }
 
 async fn ask_store(context: &Context, request: StoreRequest) -> Result<StoreReply, Refused> {

@@ -27,12 +27,12 @@ use std::collections::BTreeSet;
 
 use thalweg_messages::loss::Losses;
 use thalweg_messages::remote::Report;
-use thalweg_model::internal_topics::{SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
-use thalweg_model::metadata::{OWN_PRODUCER_IDS, PartitionInfo, RemoteCommand};
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use thalweg_model::metadata::{OWN_PRODUCER_IDS, RemoteCommand};
 use thalweg_protocol::TimestampMs;
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_replica::replication::cut::coordinator_of;
-use thalweg_service::cluster::Cluster as _;
+use thalweg_service::cluster::{Cluster as _, Placing};
 use thalweg_service::cut::partitions;
 use thalweg_storage::object::ObjectWriter;
 
@@ -79,6 +79,7 @@ impl<S: Site> Lead<S> {
             }
             assert!(wanted.is_cluster() || found.point.records.is_empty(), "a topic's restore changes no ACL");
             self.check_coordinators(&found.point).await?;
+            self.check_majorities(&found.point).await?;
             if !self.hold(fencing, &found.point).await? {
                 report.remarks.push(READ_ONLY_SOURCE.to_owned());
             }
@@ -160,11 +161,38 @@ impl<S: Site> Lead<S> {
             needed.extend(partitions(&image, SHARE_STATE_TOPIC));
         }
 
-        let up = site.members().await.up;
-        let is_led = |info: &PartitionInfo| info.leadership.leader().node.is_some_and(|node| up.contains(&node.0));
-        match needed.into_iter().find(|info| !is_led(info)).and_then(|info| image.groups.get(&info.group)) {
+        let members = site.members().await;
+        match needed
+            .into_iter()
+            .find(|info| !members.has_leader_of(info))
+            .and_then(|info| image.groups.get(&info.group))
+        {
             Some((topic, index)) => Err(Error::Unavailable(format!(
                 "nothing is restored, because the coordinator of {topic}-{index} has no leader; recover it first"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// New replicas are placed on nodes that are down too, if the others are too few.
+    async fn check_majorities(&self, point: &Point) -> Result<()> {
+        let (site, image) = (&self.shared.site, self.shared.site.image());
+        let has_share_groups = point.surroundings.iter().any(|surroundings| !surroundings.share_groups.is_empty());
+        let has_groups = has_share_groups || !point.groups.is_empty();
+
+        let mut wanted: Vec<_> = point.topics.iter().map(placing).collect();
+        for (topic, is_needed) in [(OFFSETS_TOPIC, has_groups), (SHARE_STATE_TOPIC, has_share_groups)] {
+            if is_needed && image.topic(topic).is_none() {
+                let replication_factor = site.settings().replication_factor_of(topic).among(image.brokers.len());
+                wanted.push(Placing { topic: topic.to_owned(), is_new: true, partitions: 1, replication_factor });
+            }
+        }
+
+        let up = site.members().await.up.len();
+        match wanted.iter().find(|placing| up <= placing.replication_factor / 2) {
+            Some(Placing { topic, replication_factor, .. }) => Err(Error::Unavailable(format!(
+                "nothing is restored, because too few nodes are up for a majority of the {replication_factor} \
+                 replicas of {topic}; start or replace the others first"
             ))),
             None => Ok(()),
         }
@@ -178,7 +206,12 @@ impl<S: Site> Lead<S> {
                 return Err(Error::Invalid(format!("this cluster has a topic `{}`; {hint}", topic.name)));
             }
         }
-        let wanted = point.topics.iter().filter(|topic| !is_cluster || topic.name != SCHEMAS_TOPIC).map(placing);
+
+        // The registry creates its topic by itself, so an empty one is replaced.
+        let has_schemas = point.topics.iter().any(|topic| topic.name == SCHEMAS_TOPIC);
+        let replaces_schemas =
+            is_cluster || has_schemas && image.topic(SCHEMAS_TOPIC).is_some() && site.is_empty(SCHEMAS_TOPIC).await?;
+        let wanted = point.topics.iter().filter(|topic| !replaces_schemas || topic.name != SCHEMAS_TOPIC).map(placing);
         let refusal = site.place(wanted.collect()).await?.into_iter().find_map(Result::err);
         refusal.map_or(Ok(()), |why| {
             Err(Error::Invalid(format!("{why} `--as NAME` restores a topic under another name.")))
