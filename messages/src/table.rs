@@ -7,8 +7,10 @@ use uuid::Uuid;
 pub const MODE: &str = "thalweg.table.mode";
 /// The topic setting with the only fields that its table has.
 pub const FIELDS: &str = "thalweg.table.fields";
-/// The topic's setting that says whether its table decodes values.
-pub const VALUES: &str = "thalweg.table.values";
+/// The topic setting by which an operator says that copied records have the ids of this cluster's registry.
+pub const TRUSTS_REGISTRY: &str = "thalweg.table.trust.registry";
+/// The user whose rights a table has on the schemas of other topics.
+pub const SCHEMA_USER: &str = "thalweg-tables";
 /// The name in that list for a record's key.
 pub const KEY_FIELD: &str = "kafka.key";
 /// The catalog's namespace for the topics' rows.

@@ -48,6 +48,8 @@ pub enum DataType {
 pub struct Member {
     pub name: String,
     pub data_type: DataType,
+    /// It is a union's branch, and `name` is only its kind of type, such as `long`.
+    pub is_unnamed_branch: bool,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -138,7 +140,7 @@ impl DataType {
 
 impl Member {
     pub fn new(name: &str, data_type: impl Into<DataType>) -> Self {
-        Self { name: name.to_owned(), data_type: data_type.into() }
+        Self { name: name.to_owned(), data_type: data_type.into(), is_unnamed_branch: false }
     }
 }
 

@@ -13,6 +13,9 @@ pub trait Schemas: Send + Sync {
 
     /// `subject` picks the context in which an id counts.
     fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<SchemaSource>;
+
+    /// The schema of a value in `topic`. The caller needs no right on that topic's own subjects.
+    fn schema_in_topic(&self, caller: Caller, key: SchemaKey, topic: &str) -> Answer<SchemaSource>;
 }
 
 pub type Answer<T> = BoxFuture<'static, Result<T, Refusal>>;

@@ -281,17 +281,22 @@ fn the_catalog_obeys_rules_and_masks() {
 fn the_masks_of_one_node_hold_for_all() {
     let dir = scratch_dir();
     let masks = |node| Vec::from_iter((node == 3).then(|| "thalweg.console.masks=payments:card".to_owned()));
-    let cluster = Cluster::start_with::<3>(with_tables(Options::default(), dir.path().display()), masks);
+    let mut cluster = Cluster::start_with::<3>(with_tables(Options::default(), dir.path().display()), masks);
     (1..=3).for_each(|node| cluster.get(node).await_brokers(3));
-    let site = Site::at(&cluster.bootstrap());
-    site.run("topic create payments -c thalweg.table.mode=append");
+    let site = Site::at(cluster.get(1).bootstrap());
+    cluster.node(3).stop();
+    eventually(|| site.try_run("topic create payments -c thalweg.table.mode=append"));
+    site.says("table list", "node 3 has not said whether it masks");
+    assert_eq!(files(dir.path(), ".json"), Vec::<String>::new());
+
+    cluster.node(3).restart();
     site.says("table list", "masks fields of its topic on node 3");
 }
 
 #[test]
 fn a_mirror_is_not_decoded_with_the_schemas_of_another_registry() {
-    let dir = scratch_dir();
-    let ((_east, east), (_west, west, _)) = (one_with(Options::default()), node_with(Options::default(), dir.path()));
+    let (store, dir) = (scratch_dir(), scratch_dir());
+    let ((_east, east), (_west, west, _)) = (one_with(Options::default()), node_with(in_dir(store.path()), dir.path()));
     east.run("topic create orders");
     east.write("orders", &numbers(0..3));
     west.mirror(&east);
@@ -305,12 +310,63 @@ fn a_mirror_is_not_decoded_with_the_schemas_of_another_registry() {
     await_rows(&west, "later", 0);
     assert_eq!(await_table(&west, "orders", |_| true).state, TableState::Blocked);
 
+    await_cut(&west);
+    west.run("topic restore orders --as restored");
+    west.says("table describe restored", "does not copy the schemas");
+
     west.run("topic alter orders --set thalweg.table.values=bytes");
     await_rows(&west, "orders", 3);
+    west.run("topic alter restored --set thalweg.table.trust.registry=true");
+    await_rows(&west, "restored", 3);
+}
+
+#[test]
+fn a_restore_of_the_topics_end_removes_no_row() {
+    let (store, dir) = (scratch_dir(), scratch_dir());
+    let (_node, site, _) = node_with(in_dir(store.path()), dir.path());
+    site.run("topic create orders -p 1 -c thalweg.table.mode=append");
+    site.write("orders", &numbers(0..3));
+    await_rows(&site, "orders", 3);
+    await_cut(&site);
+    site.run("backup create all");
+
+    site.run("topic delete orders");
+    site.run("topic restore orders --backup all");
+    site.write("orders", &numbers(10..11));
+    let table = await_rows(&site, "orders", 4);
+    assert!(table.events.iter().all(|event| !event.text.contains("removed")), "{table:?}");
 }
 
 #[test]
 fn a_mode_needs_a_place_for_tables() {
     let (_node, site) = one_with(Options::default());
     site.refuses("topic create orders -c thalweg.table.mode=append", "set thalweg.tables.url");
+}
+
+#[test]
+fn a_table_shows_a_schema_of_another_topic_only_if_its_user_may_read_it() {
+    let dir = scratch_dir();
+    let options = Options::default()
+        .with_registry()
+        .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .property("allow.everyone.if.no.acl.found", true);
+    let (node, site, _) = node_with(options, dir.path());
+    let schema = dir.path().join("deal.avsc");
+    std::fs::write(&schema, r#"{"type":"record","name":"Deal","fields":[{"name":"price","type":"long"}]}"#).unwrap();
+    let registry = format!("--registry http://{}", node.registry());
+    site.run(&format!("schema register secret-value {} {registry}", schema.display()));
+    site.run("acl grant ANONYMOUS --topic secret --operation all");
+
+    let write = |topic: &str| {
+        let record = rdkafka::producer::FutureRecord::<str, [u8]>::to(topic).payload(&[0, 0, 0, 0, 1, 2]);
+        futures::executor::block_on(site.producer(&[]).send(record, None)).unwrap();
+    };
+    site.run("topic create secret mine -p 1 -c thalweg.table.mode=append -c thalweg.table.values=schema");
+    ["secret", "mine"].into_iter().for_each(write);
+    await_rows(&site, "secret", 1);
+    assert_eq!(await_table(&site, "mine", |table| table.size.errors == 1).size.rows, 0);
+
+    site.run("acl grant thalweg-tables --topic secret --operation describe");
+    write("mine");
+    await_rows(&site, "mine", 1);
 }

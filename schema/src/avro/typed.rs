@@ -121,7 +121,8 @@ impl Planner<'_> {
             }
             let (data_type, plan) = self.plan(branch, extent);
             plans.push((Some(members.len()), plan));
-            members.push(Member::new(branch_name(avro, branch, branches), data_type));
+            let is_unnamed_branch = avro[branch].name().is_none();
+            members.push(Member { is_unnamed_branch, ..Member::new(branch_name(avro, branch, branches), data_type) });
         }
 
         if members.len() > 1 {

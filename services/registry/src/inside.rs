@@ -24,17 +24,29 @@ impl Schemas for Registry {
     }
 
     fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<SchemaSource> {
-        let path = match key {
-            SchemaKey::Id(id) => format!("schemas/ids/{id}"),
-            SchemaKey::Guid(guid) => format!("schemas/guids/{guid}"),
-        };
-        let query = form_urlencoded::Serializer::new(String::new()).append_pair("subject", subject).finish();
-        let request = Request::new("GET", &path, &query);
-        self.run(|service| async move { service.source(Asked { request: request?, caller, _memory: None }).await })
+        self.source(caller, request_for(key, subject))
+    }
+
+    fn schema_in_topic(&self, caller: Caller, key: SchemaKey, topic: &str) -> Answer<SchemaSource> {
+        let request = request_for(key, &format!("{topic}-value"));
+        self.source(caller, request.map(|request| request.granting(topic)))
     }
 }
 
+fn request_for(key: SchemaKey, subject: &str) -> Result<Request> {
+    let path = match key {
+        SchemaKey::Id(id) => format!("schemas/ids/{id}"),
+        SchemaKey::Guid(guid) => format!("schemas/guids/{guid}"),
+    };
+    let query = form_urlencoded::Serializer::new(String::new()).append_pair("subject", subject).finish();
+    Request::new("GET", &path, &query)
+}
+
 impl Registry {
+    fn source(&self, caller: Caller, request: Result<Request>) -> Answer<SchemaSource> {
+        self.run(|service| async move { service.source(Asked { request: request?, caller, _memory: None }).await })
+    }
+
     fn run<T: Send + 'static, F>(&self, work: impl FnOnce(Arc<Service>) -> F) -> Answer<T>
     where
         F: Future<Output = Result<T>> + Send + 'static,

@@ -103,6 +103,9 @@ pub(crate) struct SavedTopic {
     /// A restore has made the topic. Never set in version 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restored: bool,
+    /// A link has brought some of its records. Never set by release 0.4.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_copied_records: bool,
     pub(crate) configs: BTreeMap<String, String>,
     pub(crate) replication_factor: usize,
     pub(crate) partitions: Vec<SavedPartition>,

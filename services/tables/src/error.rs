@@ -30,9 +30,8 @@ pub enum Error {
     )]
     Compacted(String),
     #[error(
-        "its link does not copy the schemas of its records: mirror `_schemas` into an empty registry, or set \
-         thalweg.table.values=bytes; if the link is deleted and the registry has the same ids, set it to `schema` and \
-         drop the table"
+        "a link has brought its records, and does not copy the schemas: mirror `_schemas` into an empty registry, or \
+         set thalweg.table.values=bytes; if this registry has the source's ids, set thalweg.table.trust.registry=true"
     )]
     ForeignSchemas,
     #[error(

@@ -13,6 +13,8 @@ use crate::{Result, Site};
 pub(crate) const STATES: &str = "state";
 /// Each has only files.
 const SUBFOLDERS: [&str; 5] = ["rows/data", "rows/metadata", "errors/data", "errors/metadata", STATES];
+/// Precedes the number in the name of a generation's mark.
+const GENERATION: &str = "generation-";
 const DELETIONS_PER_REQUEST_MAX: usize = 1000;
 
 /// Paths are relative to it.
@@ -34,6 +36,12 @@ pub(crate) fn parse_path(path: &str) -> Option<(u64, &str)> {
     Uuid::try_parse(unique).ok().and(version.parse().ok()).map(|version| (version, ending))
 }
 
+/// The generation of the metadata that the file marks, if it is such a mark.
+pub(crate) fn marked_generation(path: &str) -> Option<u32> {
+    let (_, ending) = parse_path(path)?;
+    ending.strip_prefix(GENERATION)?.parse().ok()
+}
+
 impl Folder {
     pub(crate) fn open(site: &impl Site, location: &TableLocation) -> Result<Self> {
         Ok(Self { files: site.files(&location.url)?, location: location.clone() })
@@ -53,6 +61,12 @@ impl Folder {
 
     pub(crate) async fn put(&self, path: &str, content: impl Into<Bytes>) -> Result<()> {
         Ok(self.files.put(&self.within_store(path), content.into()).await?)
+    }
+
+    /// Tells the nodes that a recovery of the metadata has given up that the table has gone on without them.
+    pub(crate) async fn mark_generation(&self, generation: u32) -> Result<()> {
+        let path = path_for(STATES, 0, Uuid::nil(), &format!("{GENERATION}{generation}"));
+        self.put(&path, "This table has gone on after a recovery of its cluster's metadata.\n").await
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Bytes> {

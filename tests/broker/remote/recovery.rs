@@ -396,7 +396,7 @@ fn a_recovery_from_a_node_that_missed_the_first_groups_prints_their_offsets() {
 
     stop_third(&mut cluster);
     site.commit("billing", "orders", 4);
-    eventually(|| site.try_run("topic alter orders --partitions 2"));
+    eventually(|| site.try_run("topic add-partitions orders --to 2"));
     eventually(|| site.try_run("group reset-offsets billing --topic orders:1 --to-earliest --execute"));
     eventually(|| site.try_run("group reset-offsets jobs --topic orders --to-offset 2 --share --execute"));
     let mut names = 0..;

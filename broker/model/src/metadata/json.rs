@@ -30,6 +30,27 @@ fn list<'de, D: Deserializer<'de>, T>(json: D, decode: fn(&[u8]) -> serde_json::
     items.iter().map(|item| decode(item.get().as_bytes()).map_err(D::Error::custom)).collect()
 }
 
+/// For `#[serde(with)]` on a map whose keys are numbers. Within an enum with a `tag`, such as a command, serde writes
+/// those keys as strings and cannot read them back.
+pub(super) mod pairs {
+    use std::collections::BTreeMap;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub(in crate::metadata) fn serialize<S: Serializer, V: Serialize>(
+        map: &BTreeMap<i32, V>,
+        json: S,
+    ) -> Result<S::Ok, S::Error> {
+        json.collect_seq(map)
+    }
+
+    pub(in crate::metadata) fn deserialize<'de, D: Deserializer<'de>, V: Deserialize<'de>>(
+        json: D,
+    ) -> Result<BTreeMap<i32, V>, D::Error> {
+        Ok(Vec::<(i32, V)>::deserialize(json)?.into_iter().collect())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Deserializer, from_slice};

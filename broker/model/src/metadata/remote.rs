@@ -95,6 +95,9 @@ pub struct Origin {
     /// The id that the topic had in the store. It needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_id: Option<Uuid>,
+    /// A link had brought some of its records. It needs cluster level 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_copied_records: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

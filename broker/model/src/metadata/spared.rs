@@ -193,7 +193,7 @@ mod tests {
             id: ID,
             assignments: Vec::new(),
             configs: [("retention.ms".to_owned(), "-1".to_owned())].into(),
-            origin: Origin { seed: SEED, ends: vec![9], epoch: 0, topic_id: None },
+            origin: Origin { seed: SEED, ends: vec![9], epoch: 0, topic_id: None, has_copied_records: false },
         };
         let commands = [
             set_group("earlier"),

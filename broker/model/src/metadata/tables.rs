@@ -8,11 +8,17 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Bounds, End};
-use thalweg_messages::table::{FIELDS, KEY_FIELD, MODE, TableEvent, TableMode, TableSize, TableState, TableStatus};
+use thalweg_messages::table::{
+    FIELDS, KEY_FIELD, MODE, TRUSTS_REGISTRY, TableEvent, TableMode, TableSize, TableState, TableStatus,
+};
 use uuid::Uuid;
 
+use super::marks::is_true;
 use super::{ClusterImage, Command, ImageRecord, Outcome, Rejection, Topic};
 use crate::limits::TABLES_MAX;
+
+/// The time that the nodes get to look at a new table, before their silence is its problem.
+const HEARING_TIME_MS: u64 = 10_000;
 
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Tables {
@@ -43,7 +49,7 @@ pub struct Table {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_foreign_schemas: bool,
     /// By node. The table gets no target while there is one.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "super::json::pairs")]
     pub objections: BTreeMap<i32, Objection>,
 }
 
@@ -54,6 +60,8 @@ pub enum Objection {
     /// No catalog serves the table.
     MaskedFields,
     NoPlace,
+    /// The node has not looked at the new table yet.
+    Unheard,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -207,6 +215,16 @@ impl Topic {
         }
     }
 
+    /// Whether a link has brought some of its records, also before a restore. Their schema ids are another cluster's.
+    pub fn has_copied_records(&self) -> bool {
+        let was_copy = self.origin.as_ref().is_some_and(|origin| origin.has_copied_records);
+        was_copy || self.mirror.is_some() || self.succession.copy_end.is_some()
+    }
+
+    pub fn trusts_registry(&self) -> bool {
+        self.configs.get(TRUSTS_REGISTRY).is_some_and(|text| is_true(text))
+    }
+
     /// The only names that its table should have. A path stands for each name on it.
     pub fn table_fields(&self) -> Option<BTreeSet<String>> {
         let list = self.configs.get(FIELDS).filter(|list| !list.trim().is_empty())?;
@@ -223,6 +241,7 @@ impl Objection {
                 format!("the console masks fields of its topic on node {node}: list only the others in {FIELDS}")
             }
             Self::NoPlace => format!("node {node} lacks the setting thalweg.tables.url"),
+            Self::Unheard => format!("node {node} has not said whether it masks its topic: start or remove that node"),
         }
     }
 }
@@ -241,7 +260,9 @@ impl Table {
 
     pub fn status(&self, image: &ClusterImage, now_ms: i64) -> TableStatus {
         let progress = &self.progress;
-        let objection = self.objections.first_key_value().map(|(node, objection)| objection.describe(*node));
+        let is_new = now_ms.abs_diff(progress.held_since_ms) < HEARING_TIME_MS;
+        let objection = self.objections.iter().find(|(_, objection)| !is_new || **objection != Objection::Unheard);
+        let objection = objection.map(|(node, objection)| objection.describe(*node));
         let problem = objection.as_ref().or(self.obstacle.as_ref()).or(self.failure.as_ref());
         let topic = image.topic(&self.name).filter(|topic| self.is_of(topic) || topic.table_mode().is_some());
         let state = match topic.map(|topic| topic.table_mode()) {
@@ -438,6 +459,20 @@ mod tests {
         image.records().for_each(|record| restored.restore(record));
         assert_eq!(restored.tables, image.tables);
         assert_eq!(held(&restored), Some([10, 0]));
+    }
+
+    #[test]
+    fn a_snapshot_with_an_objection_can_be_read() {
+        let mut image = with_table();
+        let object =
+            TableChange::Object { name: "t".to_owned(), id: TABLE, node: 3, objection: Some(Objection::NoPlace) };
+        image.apply(object.into()).unwrap();
+
+        let mut restored = ClusterImage::default();
+        for record in image.records() {
+            restored.restore(crate::metadata::json::record(&serde_json::to_vec(&record).unwrap()).unwrap());
+        }
+        assert_eq!(restored.tables, image.tables);
     }
 
     #[test]

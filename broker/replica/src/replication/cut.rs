@@ -279,7 +279,9 @@ fn report(host: &impl ReplicaHost, group: GroupId, is_done: bool, survey: &mut S
     if log.commit_index() >= log.descriptor().votes_from {
         survey.terms.push((group.0, status.term.0));
     }
-    if is_done && partition.serves() && partition.term() == Some(status.term) {
+    // A restored log seems to begin at its end until it has its seed.
+    let is_serving = partition.serves() && !partition.awaits_seed();
+    if is_done && is_serving && partition.term() == Some(status.term) {
         let end = log.committed_offset();
         let end = End { offset: end.0, stable: log.last_stable_offset().min(end).0 };
         survey.led.push((group.0, status.term.0, Bounds { start: log.log_start_offset().0, end }));

@@ -39,7 +39,8 @@ impl Call<'_> {
     }
 
     fn may_see_topic(&self, topic: &str) -> bool {
-        self.setting.rights.allow(Operation::Describe, ResourceType::Topic, topic)
+        self.request.granted_topic.as_deref() == Some(topic)
+            || self.setting.rights.allow(Operation::Describe, ResourceType::Topic, topic)
     }
 
     /// The config without an alias that names a hidden subject.

@@ -24,6 +24,8 @@ pub(crate) struct Request {
     pub(super) context: Option<Subject>,
     parameters: Vec<String>,
     query: Vec<(String, String)>,
+    /// Its caller may see this topic's subjects, whatever the rules say. No request over HTTP has one.
+    pub(super) granted_topic: Option<String>,
 }
 
 impl Request {
@@ -51,12 +53,17 @@ impl Request {
         };
         let parameters = route.path.split('/').zip(segments).filter(|(part, _)| *part == "*");
         Ok(Self {
+            granted_topic: None,
             route,
             body: Bytes::new(),
             context,
             parameters: parameters.map(|(_, segment)| segment.to_string()).collect(),
             query: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),
         })
+    }
+
+    pub(crate) fn granting(self, topic: &str) -> Self {
+        Self { granted_topic: Some(topic.to_owned()), ..self }
     }
 
     pub(crate) fn needs_worker(&self) -> bool {

@@ -22,8 +22,10 @@ pub(super) fn is_listed(fields: &BTreeSet<String>, name: &[u8]) -> bool {
 
 /// Whether it is text that begins like a JSON object or array, perhaps within a string.
 pub(super) fn may_have_fields(bytes: &[u8]) -> bool {
-    str::from_utf8(bytes)
-        .is_ok_and(|text| text.trim_start().trim_start_matches('"').trim_start().starts_with(['{', '[']))
+    // The rest need not be valid UTF-8.
+    let text = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let is_padding = |character: char| character.is_whitespace() || matches!(character, '"' | '\u{feff}');
+    text.trim_start_matches(is_padding).starts_with(['{', '['])
 }
 
 impl<'a> Projection<'a> {
@@ -47,8 +49,10 @@ impl<'a> Projection<'a> {
             DataType::Struct(members) => {
                 let mut kept = Vec::new();
                 let each = members.iter().map(|member| {
-                    let (projection, data_type) =
-                        Self::of(&member.data_type, fields).filter(|_| fields.contains(&member.name))?;
+                    if !member.is_unnamed_branch && !fields.contains(&member.name) {
+                        return None;
+                    }
+                    let (projection, data_type) = Self::of(&member.data_type, fields)?;
                     kept.push(Member::new(&member.name, data_type));
                     Some(projection)
                 });
@@ -75,5 +79,31 @@ impl<'a> Projection<'a> {
             }
             _ => Value::Null,
         }
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_is_recognised_in_any_encoding_of_its_values() {
+        for json in [&b"{\"name\":\"Jos\xe9\"}"[..], b"\xef\xbb\xbf{}", b" \" [1]"] {
+            assert!(may_have_fields(json), "{json:?}");
+        }
+        assert!(!may_have_fields(b"Jos\xe9 {"));
+    }
+
+    #[test]
+    fn a_listed_union_keeps_its_branches_and_a_record_does_not_keep_fields_of_their_names() {
+        let field = Member::new("long", Scalar::Long);
+        let branch = Member { is_unnamed_branch: true, ..field.clone() };
+        let row = [Member::new("amount", vec![branch]), Member::new("position", vec![field])];
+        let fields = ["amount", "position"].map(str::to_owned).into();
+
+        let (_, kept) = Projection::of_row(&DataType::Struct(row.into()), &fields).unwrap();
+        let amount = Member::new("amount", vec![Member::new("long", Scalar::Long)]);
+        assert_eq!(kept, DataType::Struct(vec![amount]));
     }
 }

@@ -63,7 +63,8 @@ impl<'a> Shapes<'a> {
 
     /// `serial` is `None` if the registry lacks the schema.
     pub(super) fn of_framed(&mut self, framed: &Framed<'a>, serial: Option<Serial>) -> Found {
-        let serial = serial.ok_or_else(|| format!("the registry has no schema with {}", framed.key))?;
+        let serial =
+            serial.ok_or_else(|| format!("the registry has no schema with {} that the table may read", framed.key))?;
         let schema = self.shelf.get(serial).map_err(|error| misfit(framed, &error))?;
         let reader_key = schema.reader_key(framed).map_err(|error| misfit(framed, &error))?;
 

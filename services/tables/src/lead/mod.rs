@@ -62,7 +62,7 @@ async fn create_tables(site: &impl Site) -> Result<()> {
 
     let wanting = image.topics.values().filter(|topic| topic.table_mode().is_some());
     let lacking = wanting.filter(|topic| !image.tables.named.contains_key(&topic.name));
-    let tables = lacking.filter_map(|topic| rules::new_table(topic, site.unique_id(), url, site.date_ms()));
+    let tables = lacking.filter_map(|topic| rules::new_table(&image, topic, site.unique_id(), url, site.date_ms()));
     submit(site, tables.map(|table| TableChange::Create { table: Box::new(table) }).collect()).await
 }
 
@@ -70,7 +70,7 @@ async fn aim(site: &impl Site, marks: &mut Marks) -> Result<()> {
     let image = site.image();
     let up = site.members().await.up;
     let mut courses = Vec::new();
-    for table in image.tables.named.values().filter(|table| rules::is_admitted(table, site.date_ms())) {
+    for table in image.tables.named.values().filter(|table| table.objections.is_empty()) {
         let course = match marks.check(site, &table.location.url, &up).await {
             Ok(()) => rules::course_of(table, &image),
             Err(error) => Course::Blocked(error.to_string()),
@@ -88,7 +88,7 @@ async fn aim(site: &impl Site, marks: &mut Marks) -> Result<()> {
     let taken_ms = rules::time_of_cut(&image, site.date_ms());
     let following = courses.iter().filter(|(_, course)| *course == Course::Follow);
     let topics: Vec<String> = following.map(|(table, _)| table.name.clone()).collect();
-    let mut readings = if topics.is_empty() { [].into() } else { moment::read(&**site, &image, &topics).await? };
+    let mut readings = if topics.is_empty() { [].into() } else { moment::read(&**site, &image, topics).await? };
 
     let mut writers = Writers::among(&image, &up);
     let changes = courses.into_iter().filter_map(|(table, course)| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use thalweg_messages::table::{FIELDS, KEY_FIELD, TableMode};
 use thalweg_messages::topics::SCHEMAS_TOPIC;
-use thalweg_model::metadata::{ClusterImage, Table, TableLocation, TableProgress, Topic};
+use thalweg_model::metadata::{ClusterImage, Objection, Table, TableLocation, TableProgress, Topic};
 use thalweg_protocol::NodeId;
 use uuid::Uuid;
 
@@ -16,8 +16,6 @@ const STRAGGLER_TIME_MAX: Duration = Duration::from_secs(30);
 const OBSTACLE_INTERVAL: Duration = Duration::from_secs(5);
 /// Likewise while a table is new, or its topic has changed.
 const NEWS_INTERVAL: Duration = Duration::from_millis(500);
-/// The time that the nodes have for their objections to a new table.
-const OBJECTION_TIME_MS: u64 = 1000;
 /// A file system allows 255 bytes for a folder's name.
 const FOLDER_NAME_CHARACTERS_MAX: usize = 100;
 
@@ -30,7 +28,8 @@ pub(super) enum Course {
     Blocked(String),
 }
 
-pub(super) fn new_table(topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Option<Table> {
+/// It begins once each node has withdrawn its objection. One that is down may have masks.
+pub(super) fn new_table(image: &ClusterImage, topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Option<Table> {
     Some(Table {
         name: topic.name.to_string(),
         id,
@@ -44,16 +43,9 @@ pub(super) fn new_table(topic: &Topic, id: Uuid, url: &str, now_ms: i64) -> Opti
         target: None,
         obstacle: None,
         failure: None,
-        has_foreign_schemas: is_of_unknown_origin(topic),
-        objections: BTreeMap::new(),
+        has_foreign_schemas: topic.has_copied_records(),
+        objections: image.brokers.keys().map(|node| (*node, Objection::Unheard)).collect(),
     })
-}
-
-/// Whether a link has brought the topic's records, and no operator here has vouched for the registry's ids.
-fn is_of_unknown_origin(topic: &Topic) -> bool {
-    let is_vouched_for =
-        topic.configs.get(thalweg_messages::table::VALUES).is_some_and(|values| values.trim() == "schema");
-    (topic.succession.copy_end.is_some() || topic.mirror.is_some()) && !is_vouched_for
 }
 
 /// Whether the table has never had a row, and its topic now asks for another one.
@@ -65,17 +57,15 @@ pub(super) fn is_outdated_draft(table: &Table, image: &ClusterImage) -> bool {
 
 /// Whether the registry is no copy of that at its topic's source. Without a link, the table keeps what it knows.
 pub(super) fn has_foreign_schemas(table: &Table, image: &ClusterImage) -> bool {
+    if image.topic(&table.name).is_some_and(|topic| topic.trusts_registry()) {
+        return false;
+    }
+
     let source_of = |name: &str| {
         let mirror = image.topic(name)?.mirror.as_ref()?;
         Some(&image.links.get(mirror.link.as_str())?.source_cluster)
     };
     source_of(&table.name).map_or(table.has_foreign_schemas, |source| source_of(SCHEMAS_TOPIC) != Some(source))
-}
-
-/// Whether the table may get a target.
-pub(super) fn is_admitted(table: &Table, now_ms: i64) -> bool {
-    let is_new = table.progress.files.is_none() && now_ms.abs_diff(table.progress.held_since_ms) < OBJECTION_TIME_MS;
-    !is_new && table.objections.is_empty()
 }
 
 pub(super) fn course_of(table: &Table, image: &ClusterImage) -> Course {

@@ -12,7 +12,9 @@ use thalweg_client::fetch::{self, FetchedTopic, Reading, Visit};
 use thalweg_client::offsets::{self, Moment};
 use thalweg_client::{To, check, topic_name};
 use thalweg_decoder::{Failure, Job, SchemaSource};
+use thalweg_messages::table::SCHEMA_USER;
 use thalweg_model::metadata::Table;
+use thalweg_model::security::Principal;
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use thalweg_protocol::{ErrorCode, PartitionIndex};
@@ -32,6 +34,7 @@ const FETCH_WAIT_MS: i32 = 500;
 /// The time for which a fetch is repeated, as during an election.
 const FETCH_PATIENCE: Duration = Duration::from_secs(20);
 const FETCH_RETRY_INTERVAL: Duration = Duration::from_millis(200);
+const FORBIDDEN: u16 = 403;
 const NOT_FOUND: u16 = 404;
 
 #[derive(Clone)]
@@ -92,13 +95,13 @@ impl Local {
         next.map(|_| page).ok_or_else(|| unavailable("its leader has no records there"))
     }
 
-    /// `None` if the registry lacks what was asked for.
+    /// `None` if the registry lacks what was asked for, or withholds it.
     async fn ask_registry<T>(&self, ask: impl FnOnce(&dyn Schemas, Caller) -> Answer<T>) -> Result<Option<T>> {
         let registry =
             self.0.broker.host().schemas().ok_or_else(|| Error::Registry("it has not started".to_owned()))?;
         match ask(registry, Caller::service(NAME)).await {
             Ok(answer) => Ok(Some(answer)),
-            Err(Refusal { status: NOT_FOUND, .. }) => Ok(None),
+            Err(Refusal { status: FORBIDDEN | NOT_FOUND, .. }) => Ok(None),
             Err(Refusal { message, .. }) => Err(Error::Registry(message)),
         }
     }
@@ -176,7 +179,9 @@ impl Site for Local {
     }
 
     async fn schema(&self, topic: &str, key: SchemaKey) -> Result<Option<SchemaSource>> {
-        self.ask_registry(|registry, caller| registry.schema(caller, key, &format!("{topic}-value"))).await
+        // A producer chooses the id, and the table would show the schema to its topic's readers.
+        let principal = Principal::user(SCHEMA_USER);
+        self.ask_registry(|registry, caller| registry.schema_in_topic(Caller { principal, ..caller }, key, topic)).await
     }
 
     fn has_masked_fields(&self, table: &Table) -> bool {

@@ -1,10 +1,13 @@
 //! Reads a topic up to a target, and adds its records to the table.
 
+use std::time::Duration;
+
 use bytes::{Buf as _, Bytes, BytesMut};
 use rustc_hash::FxHashMap;
 use thalweg_decoder::SchemaSource;
 use thalweg_messages::link::End;
 use thalweg_messages::table::TableMode;
+use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_model::metadata::{Table, TableTarget};
 use thalweg_schema::wire::SchemaKey;
 use thalweg_service::cluster::Cluster as _;
@@ -13,6 +16,7 @@ use super::Attempt;
 use super::open::OpenTable;
 use crate::cut_reader::{CutReader, Event, Partition};
 use crate::jobs::{Conversion, Convert, Converted, Piece, SCHEMAS_MAX};
+use crate::node::TICK;
 use crate::{Error, Result, Site};
 
 /// A job holds its records as batches, as columns and as a file, so they get this part of a decoder's memory.
@@ -24,6 +28,8 @@ const BYTES_PER_RECORD: usize = 64;
 const NARROWING: usize = 8;
 /// An attempt merges files whenever so many further rows have died.
 const DEAD_ROWS_PER_MERGE: usize = 1_000_000;
+/// An attempt waits this long in all for schemas that a link may still bring. A record may name one that never comes.
+const SCHEMA_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Batches that await their conversion.
 #[derive(Default)]
@@ -42,6 +48,8 @@ pub(super) struct Ingest<'a, S> {
     /// The partition that is being read, and its reader once that is open.
     partition: usize,
     reader: Option<CutReader>,
+    /// The time that is left to wait for schemas.
+    schema_patience: Duration,
     /// The offsets whose records compaction has removed.
     pub(super) compacted: u64,
 }
@@ -62,6 +70,7 @@ impl<'a, S: Site> Ingest<'a, S> {
             schemas: has_schemas.then(FxHashMap::default),
             partition: 0,
             reader: None,
+            schema_patience: SCHEMA_PATIENCE,
             compacted: 0,
         }
     }
@@ -164,6 +173,21 @@ impl<'a, S: Site> Ingest<'a, S> {
         Ok(())
     }
 
+    /// A mirror's record can overtake its schema.
+    async fn look_up(&mut self, key: SchemaKey) -> Result<Option<SchemaSource>> {
+        let site = &self.attempt.site;
+        let is_mirror = |name: &str| site.image().topic(name).is_some_and(|topic| topic.active_mirror().is_some());
+        let may_arrive = is_mirror(&self.table.name) && is_mirror(SCHEMAS_TOPIC);
+        loop {
+            let source = site.schema(&self.table.name, key).await?;
+            if source.is_some() || !may_arrive || self.schema_patience.is_zero() {
+                return Ok(source);
+            }
+            site.sleep(TICK).await;
+            self.schema_patience = self.schema_patience.saturating_sub(TICK);
+        }
+    }
+
     async fn run_job(
         &mut self,
         pieces: &[Piece],
@@ -196,7 +220,7 @@ impl<'a, S: Site> Ingest<'a, S> {
                 Conversion::Done(converted) => return Ok(*converted),
                 Conversion::Needs(keys) => {
                     for key in keys {
-                        let source = site.schema(&self.table.name, key).await?;
+                        let source = self.look_up(key).await?;
                         self.schemas.get_or_insert_default().insert(key, source);
                     }
                 }

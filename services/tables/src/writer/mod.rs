@@ -43,6 +43,7 @@ pub(crate) async fn run<S: Site>(site: S, budgets: Rc<Budgets>, name: String, id
             }
         };
 
+        let generation = site.image().generation;
         match advance(&site, &budgets, &table, target, &mut open).await {
             Ok(is_finished) => {
                 finished_ms = is_finished.then_some(target.taken_ms);
@@ -50,7 +51,10 @@ pub(crate) async fn run<S: Site>(site: S, budgets: Rc<Budgets>, name: String, id
             }
             Err(error) => {
                 open = None;
-                report(&site, &table, &error).await;
+                // A recovery of the metadata can lose a table that nobody has dropped.
+                if site.image().generation == generation {
+                    report(&site, &table, &error).await;
+                }
                 site.sleep(pause).await;
                 pause = RETRY_MAX.min(pause * 2);
             }

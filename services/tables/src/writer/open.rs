@@ -34,6 +34,9 @@ struct Flags {
     recoveries: u32,
     /// No file is deleted before this date.
     spared_until_ms: i64,
+    /// A partition of the topic had a fork when the table last followed it.
+    #[serde(default)]
+    has_seen_fork: bool,
 }
 
 pub(super) struct OpenTable {
@@ -113,6 +116,7 @@ impl OpenTable {
         if std::mem::replace(&mut self.flags.recoveries, recoveries) == recoveries {
             return Ok(());
         }
+        attempt.folder.mark_generation(recoveries).await?;
         if let Some(url) = later_version(attempt).await? {
             self.flags.spared_until_ms = attempt.began_ms + FORK_RETENTION_MS;
             self.note(attempt, format!("After a recovery of the metadata, the table went back to an earlier version. The later one stays for seven days, at {url}"));

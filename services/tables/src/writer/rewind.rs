@@ -1,7 +1,7 @@
 //! Finds the offsets from which a table must read its topic again, because it no longer matches it.
 
 use thalweg_messages::table::TableMode;
-use thalweg_model::metadata::{ForkNumber, Table, TableTarget, Topic};
+use thalweg_model::metadata::{ForkNumber, Table, TableProgress, TableTarget, Topic};
 
 use crate::{Fetch, Result, Site};
 
@@ -15,12 +15,14 @@ pub(super) struct Rewind {
     pub(super) cause: String,
 }
 
-/// `None` if the table has only records of the topic's present history.
+/// `None` if the table has only records of the topic's present history. `has_seen_fork` says whether the topic that it
+/// followed last had ever forked.
 pub(super) async fn find(
     site: &impl Site,
     table: &Table,
     target: &TableTarget,
     topic: &Topic,
+    has_seen_fork: bool,
 ) -> Result<Option<Rewind>> {
     let progress = &table.progress;
     let followed = ForkNumber(progress.metadata_version);
@@ -40,9 +42,17 @@ pub(super) async fn find(
         *offsets.get_mut(index).expect("each partition has an offset") = offset;
     }
 
-    let is_other_topic = progress.topic_id != topic.id || progress.ends.len() > target.bounds.len();
+    // The restore's own fork tells all, unless the table and the restored cut may be of different histories.
+    let is_of_followed = topic.origin.as_ref().is_some_and(|origin| origin.topic_id == Some(progress.topic_id));
+    let is_first_history = topic.partitions.iter().all(|info| info.forks.began_with_first_history());
+    let is_same_history = is_of_followed && is_first_history && !has_seen_fork;
+    let is_other_topic =
+        (progress.topic_id != topic.id && !is_same_history) || progress.ends.len() > target.bounds.len();
     if is_other_topic {
         cause = Some("a restore".to_owned());
+    }
+    if table.mode == TableMode::Upsert && has_missed_recopy(progress, target, topic) {
+        cause.get_or_insert_with(|| "a new copy by its link".to_owned());
     }
 
     // A lost record may have replaced any earlier row, also one from another partition.
@@ -53,4 +63,15 @@ pub(super) async fn find(
         }
     }
     Ok(cause.map(|cause| Rewind { offsets, cause }))
+}
+
+/// A link copies a partition again if it may have missed tombstones. No target lies within such a copy.
+fn has_missed_recopy(progress: &TableProgress, target: &TableTarget, topic: &Topic) -> bool {
+    let known = topic.mirror.iter().flat_map(|mirror| &mirror.partitions);
+    for ((known, end), bounds) in known.zip(&progress.ends).zip(&target.bounds) {
+        if known.recopy_end.is_some_and(|recopy_end| end.offset < recopy_end && recopy_end <= bounds.end.offset) {
+            return true;
+        }
+    }
+    false
 }

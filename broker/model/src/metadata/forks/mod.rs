@@ -174,6 +174,12 @@ impl Forks {
         self.0.last()
     }
 
+    /// Whether the partition began with a restore of records that no fork had preceded.
+    pub fn began_with_first_history(&self) -> bool {
+        let restore = self.0.first().filter(|first| first.cause == ForkCause::Restore);
+        restore.is_some_and(|restore| u64::from(restore.known_epoch.0.unsigned_abs()) < ELECTIONS_MAX)
+    }
+
     pub fn last_number(&self) -> ForkNumber {
         self.last().map_or(ForkNumber::NONE, |fork| fork.number)
     }

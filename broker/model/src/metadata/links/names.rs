@@ -13,7 +13,8 @@ pub fn is_mirrorable(topic: &str) -> bool {
 /// Whether a topic's setting concerns a cluster's own nodes, drives or registry.
 pub fn is_local_setting(key: &str) -> bool {
     const PREFIXES: [&str; 5] = ["remote.", "local.", "thalweg.leader.", "thalweg.backup.", "thalweg.retention."];
-    const KEYS: [&str; 3] = ["min.insync.replicas", "unclean.leader.election.enable", thalweg_messages::table::VALUES];
+    const KEYS: [&str; 3] =
+        ["min.insync.replicas", "unclean.leader.election.enable", thalweg_messages::table::TRUSTS_REGISTRY];
 
     key.ends_with(".throttled.replicas") || PREFIXES.iter().any(|prefix| key.starts_with(prefix)) || KEYS.contains(&key)
 }

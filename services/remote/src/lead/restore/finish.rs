@@ -224,6 +224,7 @@ fn origin(image: &ClusterImage, seed: u64, topic: &SavedTopic) -> Origin {
         seed,
         ends: topic.partitions.iter().map(|partition| partition.end).collect(),
         epoch: epochs.max().unwrap_or(0),
+        has_copied_records: topic.has_copied_records && image.level >= ClusterLevel::SAFEGUARDS,
         topic_id: topic.id.filter(|_| image.level >= ClusterLevel::SAFEGUARDS),
     }
 }

@@ -62,6 +62,7 @@ fn saved_topic(draft: &mut Draft, topic: &Topic) -> SavedTopic {
         is_excluded: draft.excluded.contains(&*topic.name),
         may_split: None,
         is_restored: topic.origin.is_some(),
+        has_copied_records: topic.has_copied_records(),
         configs: topic.configs_with_marks(),
         replication_factor: topic.partitions.first().map_or(1, |info| info.replication_factor()),
         partitions: saved,

@@ -34,9 +34,10 @@ impl OpenTable {
         let site = &attempt.site;
         if self.progress.ends.is_empty() {
             self.progress.ends = target.bounds.iter().map(|bounds| at(bounds.start)).collect();
-        } else if let Some(rewind) = rewind::find(site, table, target, topic).await? {
+        } else if let Some(rewind) = rewind::find(site, table, target, topic, self.flags.has_seen_fork).await? {
             self.rewind(attempt, &rewind).await?;
         }
+        self.flags.has_seen_fork = topic.partitions.iter().any(|info| !info.forks.is_empty());
         if self.progress.topic_id != target.topic_id {
             let earlier = &mut self.progress.earlier_topic_ids;
             earlier.push(self.progress.topic_id);

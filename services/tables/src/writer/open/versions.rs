@@ -11,7 +11,7 @@ use thalweg_service::files::FileError;
 
 use super::{Flags, OpenTable};
 use crate::content::Content;
-use crate::folder::{STATES, parse_path};
+use crate::folder::{STATES, marked_generation, parse_path};
 use crate::iceberg::{History, metadata_json};
 use crate::writer::Attempt;
 use crate::{Error, Result, Site};
@@ -35,15 +35,19 @@ struct State<H> {
 
 impl OpenTable {
     pub(in crate::writer) async fn load(attempt: &Attempt<impl Site>, table: &Table) -> Result<Self> {
+        let loaded = Self::read(attempt, table).await;
+        if matches!(loaded, Err(Error::Files(FileError::Missing(_))))
+            && let Some(url) = later_version(attempt).await?
+        {
+            return Err(Error::Outdated(url));
+        }
+        loaded
+    }
+
+    async fn read(attempt: &Attempt<impl Site>, table: &Table) -> Result<Self> {
         let state = match &table.progress.files {
             Some(TableFiles { state: path, .. }) => {
-                let file = attempt.folder.get(path).await;
-                if matches!(file, Err(Error::Files(FileError::Missing(_))))
-                    && let Some(url) = later_version(attempt).await?
-                {
-                    return Err(Error::Outdated(url));
-                }
-                let state = serde_json::from_slice(&file?);
+                let state = serde_json::from_slice(&attempt.folder.get(path).await?);
                 let state: State<History> = state.map_err(Error::unreadable(path))?;
                 if state.format != STATE_FORMAT {
                     return Err(Error::unreadable(path)("a later release has written it"));
@@ -126,6 +130,12 @@ impl OpenTable {
 
     fn unused(&self, mut paths: Vec<String>) -> Vec<String> {
         let Some(files) = &self.progress.files else { return Vec::new() };
+        // A later generation of the metadata has given the same versions to other files, and may need any earlier one.
+        if paths.iter().filter_map(|path| marked_generation(path)).any(|marked| marked > self.flags.recoveries) {
+            return Vec::new();
+        }
+        paths.retain(|path| marked_generation(path).is_none());
+
         let pointers = [&files.state, &files.rows, &files.errors].map(String::as_str);
         let used: HashSet<&str> = self.rows.paths().chain(self.errors.paths()).chain(pointers).collect();
 
