@@ -273,6 +273,8 @@ pub struct StoredTopic {
     pub partitions: usize,
     /// The number of those that the node knows.
     pub known_partitions: usize,
+    /// The node has a topic of this name: a part of this one, or an earlier one whose deletion it has missed.
+    pub is_name_taken: bool,
 }
 
 /// The groups' offsets that a recovery from a node's metadata loses, because their coordinators' topic was created

@@ -65,6 +65,7 @@ pub use self::unlogged::{Urgency, WRITE_DELAY_MAX_MS};
 
 use self::compaction::Compactor;
 use self::deleter::Deleter;
+pub(crate) use self::deleter::name_aside;
 use self::direct::DirectBytes;
 use self::room::Stalls;
 use self::scrub::Scrubber;
@@ -474,6 +475,12 @@ impl Store {
     /// When the disk fails or is full.
     pub async fn finish_removals(&self) -> Result<(), StorageError> {
         self.inner.deleter.finish_removals(&self.inner).await
+    }
+
+    /// The directories of the logs, and of the removed ones that still have theirs.
+    pub fn directories(&self) -> Vec<PathBuf> {
+        let logs = self.inner.all_logs().into_iter().chain(self.inner.deleter.pending());
+        logs.map(|log| log.borrow().descriptor().dir.clone()).collect()
     }
 
     /// Shares the budgets of compaction and of moves with the node's other cores. Call it before [`Store::run`].

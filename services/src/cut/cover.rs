@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_messages::link::{Bounds, Cut, CutKind, GroupOffset, GroupOffsets, Survey};
-use thalweg_model::metadata::{ClusterLevel, Link, Topic};
+use thalweg_model::metadata::{ClusterLevel, Link, Mirror, Topic};
 use thalweg_model::selection::Selection;
 
 /// A stored cut, prepared for questions.
@@ -63,6 +63,13 @@ impl Cover<'_> {
     /// A partition that was created after the cut is empty in it.
     pub fn bounds(&self, index: usize) -> Bounds {
         self.partitions.get(index).copied().unwrap_or_default()
+    }
+
+    /// Whether the link has copied a partition again after this cut. Up to the cut, that copy is no state of the
+    /// source: compaction has removed the values whose successors lie beyond it.
+    pub fn precedes_copy(&self, mirror: &Mirror, index: usize) -> bool {
+        let recopy_end = mirror.partitions.get(index).and_then(|known| known.recopy_end);
+        self.kind != CutKind::Deleted && recopy_end.is_some_and(|end| self.bounds(index).end.offset < end)
     }
 }
 

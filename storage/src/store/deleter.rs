@@ -404,7 +404,7 @@ fn is_done(result: io::Result<()>) -> io::Result<bool> {
 }
 
 /// `<topic>-<partition>.<group>-<fate>`, such as Kafka's `-delete` directories. The group's id makes the name unique.
-pub(super) fn name_aside(dir: &Path, group: GroupId, fate: &str) -> String {
+pub(crate) fn name_aside(dir: &Path, group: GroupId, fate: &str) -> String {
     let name = dir.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let suffix = format!(".{:032x}-{fate}", group.0);
     let kept: String = name.chars().take(NAME_LEN_MAX - suffix.len()).collect();

@@ -356,6 +356,8 @@ fn a_recovery_from_a_stale_node_shows_what_only_a_cut_has() {
 
     stop_third(&mut cluster);
     site.commit("billing", "orders", 4);
+    eventually(|| site.try_run("topic add-partitions orders --to 2"));
+    eventually(|| site.try_run("group reset-offsets billing --topic orders:1 --to-earliest --execute"));
     eventually(|| site.try_run("topic create late --replication-factor 2"));
     // A partial backup stays, and keeps its name.
     let mut names = 0..;
@@ -368,13 +370,14 @@ fn a_recovery_from_a_stale_node_shows_what_only_a_cut_has() {
     let kept = Site::at(cluster.node(3).bootstrap());
     let preview = kept.says("cluster recover --metadata", "the remote store has topics that node 3 lacks");
     let restorable: Vec<_> = preview.lines().filter(|line| line.contains("`thalweg topic restore ")).collect();
-    assert!(restorable.len() == 1 && restorable[0].contains("late"), "{preview}");
+    let is_listed = |topic, ending| restorable.iter().any(|line| line.starts_with(topic) && line.ends_with(ending));
+    assert!(restorable.len() == 2 && is_listed("late", "Z`") && is_listed("orders", "--as NAME`"), "{preview}");
     eventually(|| kept.try_run("cluster recover --metadata --keep 3 --execute"));
 
     // The fork of a group's topic can lower its offsets, so that is recovered first.
     eventually(|| kept.try_run("cluster recover orders:0 --keep 3 --execute"));
     let recover = "cluster recover __consumer_offsets:0 --keep 3";
-    kept.says(recover, "billing,orders,0,4");
+    assert!(!kept.says(recover, "billing,orders,0,4").contains("billing,orders,1"));
     kept.refuses(&format!("{recover} --execute"), "`--accept missing-offsets`");
     kept.says(&format!("{recover} --execute --accept missing-offsets"), "billing,orders,0,4");
 }

@@ -295,6 +295,7 @@ impl Core {
         crate::services::jobs::start(self);
 
         self.in_background(self.clone().run_returned());
+        self.in_background(self.clone().run_leftovers());
         tracing::info!(
             topics = self.image().topics.len(),
             partitions = self.image().partition_count(),

@@ -1,13 +1,20 @@
 //! Handles the return of a failed drive. Its replicas are restored if no other node has their partitions.
 
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use thalweg_cluster::controller::LOG_TOPIC;
+use thalweg_protocol::PartitionIndex;
 use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_reactor::join_all;
-use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
+use thalweg_storage::quarantine::{self, Entry};
 use thalweg_storage::store::{forget_returned, keep_returned, want_returned, with_returned};
+use thalweg_storage::{StorageError, Stride};
+use uuid::Uuid;
 
 use crate::cores::Core;
 
@@ -21,6 +28,55 @@ impl Core {
         if let Err(error) = self.look_after_returned().await {
             tracing::error!(%error, "cannot use the replicas on a returned drive");
         }
+    }
+
+    /// A topic that was deleted while a drive was dead has left its records there. The quarantine shows them, so that
+    /// an operator can erase them.
+    pub(crate) async fn run_leftovers(self) {
+        for log_dir in self.store.log_dirs() {
+            if let Err(error) = self.quarantine_leftovers(log_dir).await {
+                tracing::error!(%error, "cannot move the directory of a deleted topic into the quarantine");
+            }
+        }
+    }
+
+    async fn quarantine_leftovers(&self, log_dir: &Path) -> Result<(), StorageError> {
+        let disk = direct_disk();
+        let mut leftovers = BTreeMap::new();
+        let mut stride = Stride::default();
+        for found in quarantine::partition_dirs(disk.as_ref(), log_dir).await? {
+            stride.advance().await;
+            if !self.is_assigned(&found)
+                && let Some(topic_id) = found.topic_id(disk.as_ref()).await
+                && self.image().topic_by_id(Uuid::from_bytes(topic_id)).is_none()
+            {
+                leftovers.insert(found, topic_id);
+            }
+        }
+
+        // A core removes the directories of its own logs.
+        for owner in self.cores() {
+            if leftovers.is_empty() {
+                break;
+            }
+            let Ok(used) = self.on(owner, |core| ready(core.store.directories())).await else { return Ok(()) };
+            for dir in used {
+                leftovers.remove(&Entry { dir });
+            }
+        }
+
+        for (leftover, topic_id) in leftovers {
+            quarantine::admit_leftover(disk.as_ref(), &leftover, topic_id).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether this node should have a replica with the directory's name.
+    fn is_assigned(&self, found: &Entry) -> bool {
+        let Some((name, index)) = found.partition() else { return false };
+        let image = self.image();
+        let info = image.topic(name).and_then(|topic| topic.partition(PartitionIndex(index)));
+        name == LOG_TOPIC || info.is_some_and(|info| info.replicas.contains(&self.shared.config.node_id.0))
     }
 
     async fn look_after_returned(&self) -> Result<(), StorageError> {
@@ -67,7 +123,7 @@ impl Core {
             image.partition_of_group(*group).is_some_and(|info| self.peers.leader_of(info).node.is_none())
         };
         let looks = groups.into_iter().filter(has_none).map(|group| {
-            let here = self.on(self.owner(group), move |core| std::future::ready(core.partition(group).is_some()));
+            let here = self.on(self.owner(group), move |core| ready(core.partition(group).is_some()));
             async move { (group, here.await) }
         });
         join_all(looks)

@@ -83,8 +83,9 @@ fn offsets_in(cut: &Point, round: u64, image: &ClusterImage, log: GroupId) -> Ve
     let is_log = |info: Option<&PartitionInfo>| info.is_some_and(|info| info.group == log);
     let mut offsets = Vec::new();
     for StoredOffset { topic_id, mut offset } in all_offsets_in(cut) {
-        // An offset of a deleted topic would skip records of its namesake.
-        let Some(topic) = image.topic_by_id(topic_id) else { continue };
+        // An offset of a deleted topic or a lost partition would skip records of its namesake.
+        let topic = image.topic_by_id(topic_id);
+        let Some(info) = topic.and_then(|topic| topic.partition(PartitionIndex(offset.partition))) else { continue };
 
         // Without its group coordinator's record, no later cut finds a share group's start offsets.
         let is_listed_here = is_log(coordinator_of(image, &offset.group));
@@ -94,8 +95,7 @@ fn offsets_in(cut: &Point, round: u64, image: &ClusterImage, log: GroupId) -> Ve
             continue;
         }
 
-        let info = topic.partition(PartitionIndex(offset.partition));
-        if let Some(fork) = info.and_then(|info| info.forks.offset_after_round(round)) {
+        if let Some(fork) = info.forks.offset_after_round(round) {
             offset.offset = offset.offset.min(fork.0);
         }
         offsets.push(offset);

@@ -23,7 +23,8 @@ pub(crate) async fn preview_topics<S: Site>(shared: &Shared<S>, folder: Option<u
 
     let mut topics = BTreeMap::new();
     let mut add = |id, name: Option<&String>, partitions: usize| {
-        let topic = topics.entry(id).or_insert(StoredTopic { id, name: None, partitions, known_partitions: 0 });
+        let first = StoredTopic { id, name: None, partitions, known_partitions: 0, is_name_taken: false };
+        let topic = topics.entry(id).or_insert(first);
         topic.name = name.cloned();
         topic.partitions = topic.partitions.max(partitions);
     };

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
 use thalweg_testkit::SmallDisk;
-use thalweg_testkit::{Broker, Cluster, Options, try_operate};
+use thalweg_testkit::{Broker, Cluster, Options, eventually, operate, try_operate};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::losses::wiped::votes_owed;
@@ -83,6 +83,40 @@ fn a_node_goes_on_without_a_drive_and_takes_it_back() {
     }
     await_dead_drives(cluster.node(1), 0);
     cluster.nodes.iter_mut().for_each(Broker::stop);
+}
+
+#[test]
+fn a_topic_that_was_deleted_while_its_drive_was_dead_appears_in_the_quarantine() {
+    if !thalweg_testkit::have("dead-drive-deletion", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = thalweg_testkit::scratch_dir();
+    let drive = SmallDisk::mount(dir.path(), SIZE);
+    let mut node = Broker::prepare(Options::default().cores(1));
+    let second = dir.path().join("data");
+    let both = format!("{},{}", node.data_dir().display(), second.display());
+    node.options_mut().properties.push(("log.dirs".to_owned(), both));
+    node.restart();
+    for topic in ALONE {
+        operate(node.bootstrap(), &format!("topic create {topic}"));
+        operate(node.bootstrap(), &format!("produce {topic} secret"));
+    }
+    node.stop();
+    let is_on_drive = |topic: &&str| second.join(format!("{topic}-0")).exists();
+    let on_drive: Vec<&str> = ALONE.into_iter().filter(is_on_drive).collect();
+    let [deleted, kept] = on_drive[..] else { panic!("{on_drive:?}") };
+
+    drive.remount("remount,ro");
+    node.restart();
+    operate(node.bootstrap(), &format!("topic delete {deleted}"));
+    node.stop();
+    drive.remount("remount,rw");
+    node.restart();
+
+    let list = || try_operate(node.bootstrap(), "quarantine list");
+    let listed = eventually(|| list().and_then(|text| if text.contains(deleted) { Ok(text) } else { Err(text) }));
+    assert!(!listed.contains(kept) && !is_on_drive(&deleted), "{listed}");
+    assert_eq!(operate(node.bootstrap(), &format!("consume {kept} -e")).trim(), "secret");
 }
 
 /// Each core has its write-ahead log on a drive of its own: first the drive of core 1 dies, then, with the directories the other way round, that

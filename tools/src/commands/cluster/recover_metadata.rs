@@ -170,7 +170,7 @@ fn way_back(topic: &StoredTopic, cut_ms: Option<i64>) -> String {
     let Some((name, cut_ms)) = topic.name.as_ref().zip(cut_ms) else {
         return "none, unless an earlier cut or backup has it; `thalweg log dump` reads its objects".to_owned();
     };
-    let other_name = if topic.known_partitions > 0 { " --as NAME" } else { "" };
+    let other_name = if topic.is_name_taken { " --as NAME" } else { "" };
     format!("`thalweg topic restore {name} --at {}{other_name}`", format_ms(cut_ms))
 }
 

@@ -48,6 +48,7 @@ async fn unknown_topics(context: &Context) -> Result<StoreReply, Refused> {
     if let StoreReply::UnknownTopics(unknown) = &mut reply {
         for stored in &mut unknown.topics {
             stored.known_partitions = image.topic_by_id(stored.id).map_or(0, |topic| topic.partitions.len());
+            stored.is_name_taken = stored.name.as_ref().is_some_and(|name| image.topic(name).is_some());
         }
         unknown.topics.retain(|stored| stored.known_partitions < stored.partitions);
     }

@@ -29,6 +29,10 @@ pub(in crate::operate) fn of_doubtful_cut(seen: &Seen<'_>, cover: Option<Cover<'
             "it has no cut, because the link ignores partitions with records, so transactions may be incomplete";
         return loss(LossKind::SplitTransactions, reason);
     }
+    let precedes_copy = (0..seen.mirror.partitions.len()).any(|index| cover.precedes_copy(seen.mirror, index));
+    if precedes_copy && of_new_copy(seen).is_none() {
+        return loss(LossKind::StalePartitions, "its cut is older than its new copy, and so lacks keys");
+    }
     if seen.may_lack(&cover) {
         let reason = "a partition has no leader that answers, so it may lack records of its cut";
         return loss(LossKind::StalePartitions, reason);

@@ -190,7 +190,12 @@ impl Draft<'_> {
                 Err(error) => Err(Trouble::Unreadable(error.to_string())),
                 Ok(covers) => {
                     let cover = covers.as_ref().and_then(|covers| covers.of(topic)).ok_or(Trouble::Uncut);
-                    cover.and_then(|cover| move_to(offered, cover, own.reported.get(&*topic.name), own.now_ms))
+                    cover.and_then(|cover| {
+                        match (0..mirror.partitions.len()).find(|index| cover.precedes_copy(mirror, *index)) {
+                            Some(index) => Err(Trouble::Unfinished(index)),
+                            None => move_to(offered, cover, own.reported.get(&*topic.name), own.now_ms),
+                        }
+                    })
                 }
             };
             if let Err(trouble) = moved {

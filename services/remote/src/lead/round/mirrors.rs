@@ -148,8 +148,11 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
             let source = cover.bounds(index);
             // A failover keeps all of a mirror whose source is deleted.
             let keeps_all = cover.kind == CutKind::Deleted;
-            // Beside a held topic, groups may have gone on whose results it lacks.
-            if cover.is_held {
+            if cover.precedes_copy(mirror, index) {
+                let reason = format!("the link `{}` is copying it again, so it lacks keys", link.spec.name);
+                wanted.stale = Some(Stale { as_of_ms: None, reason });
+            } else if cover.is_held {
+                // Beside a held topic, groups may have gone on whose results it lacks.
                 let reason = format!("the link `{}`, or one before it in a chain, holds it back", link.spec.name);
                 // A site whose link takes no cuts offers a stopped mirror with the present date.
                 wanted.stale = Some(Stale { as_of_ms: cover.kind.is_exact().then_some(cover.as_of_ms), reason });
