@@ -321,6 +321,40 @@ fn a_mirror_is_not_decoded_with_the_schemas_of_another_registry() {
 }
 
 #[test]
+fn a_restore_brings_the_records_from_before_a_tables_beginning() {
+    let (store, dir) = (scratch_dir(), scratch_dir());
+    let (_node, site, _) = node_with(in_dir(store.path()), dir.path());
+    site.run("topic create orders -p 1");
+    site.write("orders", &numbers(0..10));
+    await_cut(&site);
+    site.run("backup create all");
+    site.run("topic trim orders --before 6");
+    site.run("topic alter orders --set thalweg.table.mode=append");
+    await_rows(&site, "orders", 4);
+
+    site.run("topic delete orders");
+    site.run("topic restore orders --backup all");
+    site.run("topic alter orders --set thalweg.table.mode=append");
+    await_rows(&site, "orders", 10);
+}
+
+#[test]
+fn a_topic_from_another_clusters_backup_is_not_decoded_with_this_registry() {
+    let (store, dir) = (scratch_dir(), scratch_dir());
+    let (_first, first) = one_with(in_dir(store.path()));
+    first.run("topic create orders -p 1");
+    first.write("orders", &numbers(0..3));
+    await_cut(&first);
+    first.run("backup create one");
+
+    let (_second, second, _) = node_with(in_dir(store.path()), dir.path());
+    let info: serde_json::Value = serde_json::from_str(&first.run("cluster info --json")).unwrap();
+    second.run(&format!("topic restore orders --backup one --cluster={}", info["cluster_id"].as_str().unwrap()));
+    second.run("topic alter orders --set thalweg.table.mode=append --set thalweg.table.values=schema");
+    second.says("table describe orders", "another cluster's records");
+}
+
+#[test]
 fn a_restore_of_the_topics_end_removes_no_row() {
     let (store, dir) = (scratch_dir(), scratch_dir());
     let (_node, site, _) = node_with(in_dir(store.path()), dir.path());

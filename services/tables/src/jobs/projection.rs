@@ -31,7 +31,24 @@ pub(super) fn may_have_fields(bytes: &[u8]) -> bool {
 impl<'a> Projection<'a> {
     /// With the type of its results. `None` if nothing stays, as of a value without fields.
     pub(super) fn of_row(data_type: &DataType, fields: &'a BTreeSet<String>) -> Option<(Self, DataType)> {
-        Self::of(data_type, fields).filter(|_| matches!(data_type, DataType::Struct(_)))
+        let DataType::Struct(members) = data_type else { return None };
+        Self::of_members(members, fields, |member| fields.contains(&member.name))
+    }
+
+    fn of_members(
+        members: &[Member],
+        fields: &'a BTreeSet<String>,
+        is_listed: impl Fn(&Member) -> bool,
+    ) -> Option<(Self, DataType)> {
+        let mut each = Vec::new();
+        let mut kept = Vec::new();
+        for member in members {
+            let part = if is_listed(member) { Self::of(&member.data_type, fields) } else { None };
+            let (projection, data_type) = part.unzip();
+            each.push(projection);
+            kept.extend(data_type.map(|data_type| Member::new(&member.name, data_type)));
+        }
+        (!kept.is_empty()).then_some((Self::Members(each), DataType::Struct(kept)))
     }
 
     fn of(data_type: &DataType, fields: &'a BTreeSet<String>) -> Option<(Self, DataType)> {
@@ -46,18 +63,9 @@ impl<'a> Projection<'a> {
                 let (values, value) = Self::of(value, fields)?;
                 Some((Self::Entries(fields, values.into()), DataType::Map(*key, value.into())))
             }
+            // A listed union has listed its branches.
             DataType::Struct(members) => {
-                let mut kept = Vec::new();
-                let each = members.iter().map(|member| {
-                    if !member.is_unnamed_branch && !fields.contains(&member.name) {
-                        return None;
-                    }
-                    let (projection, data_type) = Self::of(&member.data_type, fields)?;
-                    kept.push(Member::new(&member.name, data_type));
-                    Some(projection)
-                });
-                let projection = Self::Members(each.collect());
-                (!kept.is_empty()).then_some((projection, DataType::Struct(kept)))
+                Self::of_members(members, fields, |member| member.is_unnamed_branch || fields.contains(&member.name))
             }
         }
     }
@@ -99,11 +107,17 @@ mod tests {
     fn a_listed_union_keeps_its_branches_and_a_record_does_not_keep_fields_of_their_names() {
         let field = Member::new("long", Scalar::Long);
         let branch = Member { is_unnamed_branch: true, ..field.clone() };
-        let row = [Member::new("amount", vec![branch]), Member::new("position", vec![field])];
+        let row = [
+            Member::new("amount", DataType::Struct(vec![branch])),
+            Member::new("position", DataType::Struct(vec![field])),
+        ];
         let fields = ["amount", "position"].map(str::to_owned).into();
 
         let (_, kept) = Projection::of_row(&DataType::Struct(row.into()), &fields).unwrap();
-        let amount = Member::new("amount", vec![Member::new("long", Scalar::Long)]);
+        let amount = Member::new("amount", DataType::Struct(vec![Member::new("long", Scalar::Long)]));
         assert_eq!(kept, DataType::Struct(vec![amount]));
+
+        let whole_value = Member { is_unnamed_branch: true, ..Member::new("string", Scalar::String) };
+        assert!(Projection::of_row(&DataType::Struct(vec![whole_value]), &fields).is_none());
     }
 }

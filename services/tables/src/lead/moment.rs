@@ -88,7 +88,7 @@ fn await_schemas(image: &ClusterImage, schemas: &Topic, readings: &mut BTreeMap<
     }
 
     for (name, reading) in readings {
-        if reading.is_ok() && image.topic(name).is_some_and(|topic| topic.mirror.is_some()) {
+        if reading.is_ok() && image.topic(name).is_some_and(|topic| topic.active_mirror().is_some()) {
             *reading = Err(format!("the copy of `{SCHEMAS_TOPIC}` has not caught up"));
         }
     }

@@ -22,6 +22,8 @@ use crate::TablesSettings;
 
 /// The name of the service, in client ids and the audit log.
 const NAME: &str = "tables";
+/// The interval at which a node without a place looks whether the cluster has a table.
+const FIRST_TABLE_INTERVAL: Duration = Duration::from_secs(5);
 const READY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The functions that other services provide for tables.
@@ -84,8 +86,8 @@ fn start_without_place(broker: Broker, neighbours: Neighbours) -> io::Result<()>
         while !broker.host().is_ready() {
             std::thread::sleep(READY_INTERVAL);
         }
-        if broker.host().image().tables == Tables::default() {
-            return;
+        while broker.host().image().tables == Tables::default() {
+            std::thread::sleep(FIRST_TABLE_INTERVAL);
         }
         match workers::runtime(NAME) {
             Ok(runtime) => {

@@ -34,9 +34,9 @@ struct Flags {
     recoveries: u32,
     /// No file is deleted before this date.
     spared_until_ms: i64,
-    /// A partition of the topic had a fork when the table last followed it.
+    /// A restore may bring records before the table's ends that it lacks: its topic has forked, or had removed some.
     #[serde(default)]
-    has_seen_fork: bool,
+    may_differ_from_cuts: bool,
 }
 
 pub(super) struct OpenTable {

@@ -15,14 +15,14 @@ pub(super) struct Rewind {
     pub(super) cause: String,
 }
 
-/// `None` if the table has only records of the topic's present history. `has_seen_fork` says whether the topic that it
-/// followed last had ever forked.
+/// `None` if the table has only records of the topic's present history. `may_differ_from_cuts` is false if it has
+/// every record of a topic that has never forked.
 pub(super) async fn find(
     site: &impl Site,
     table: &Table,
     target: &TableTarget,
     topic: &Topic,
-    has_seen_fork: bool,
+    may_differ_from_cuts: bool,
 ) -> Result<Option<Rewind>> {
     let progress = &table.progress;
     let followed = ForkNumber(progress.metadata_version);
@@ -45,7 +45,7 @@ pub(super) async fn find(
     // The restore's own fork tells all, unless the table and the restored cut may be of different histories.
     let is_of_followed = topic.origin.as_ref().is_some_and(|origin| origin.topic_id == Some(progress.topic_id));
     let is_first_history = topic.partitions.iter().all(|info| info.forks.began_with_first_history());
-    let is_same_history = is_of_followed && is_first_history && !has_seen_fork;
+    let is_same_history = is_of_followed && is_first_history && !may_differ_from_cuts;
     let is_other_topic =
         (progress.topic_id != topic.id && !is_same_history) || progress.ends.len() > target.bounds.len();
     if is_other_topic {

@@ -129,6 +129,9 @@ impl<S: Site> Lead<S> {
 
         // This cluster's own cuts name only objects on which it relies already.
         if site.image().remote.owner != Some(found.file.owner) {
+            if !wanted.is_cluster() {
+                found.point.topics.iter_mut().for_each(prepare::mark_as_copied);
+            }
             let folders = unprotected_folders(&self.shared, &found.point).await?;
             losses.extend(folders.into_iter().map(losses::of_source));
         }

@@ -56,6 +56,12 @@ pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config, lo
     remarks
 }
 
+/// A topic that comes without its cluster's registry has foreign schema ids, whoever vouched for them there.
+pub(super) fn mark_as_copied(topic: &mut SavedTopic) {
+    topic.has_copied_records = true;
+    topic.configs.remove(thalweg_messages::table::TRUSTS_REGISTRY);
+}
+
 /// A cut of 0.3.0 lacks the defaults of its cluster. The pause of retention does not stop compaction.
 fn unknown_policy(topic: &SavedTopic, layers: &BrokerLayers) -> Option<Loss> {
     let is_inherited = !topic.configs.contains_key("cleanup.policy");

@@ -34,10 +34,11 @@ impl OpenTable {
         let site = &attempt.site;
         if self.progress.ends.is_empty() {
             self.progress.ends = target.bounds.iter().map(|bounds| at(bounds.start)).collect();
-        } else if let Some(rewind) = rewind::find(site, table, target, topic, self.flags.has_seen_fork).await? {
+            self.flags.may_differ_from_cuts = target.bounds.iter().any(|bounds| bounds.start > 0);
+        } else if let Some(rewind) = rewind::find(site, table, target, topic, self.flags.may_differ_from_cuts).await? {
             self.rewind(attempt, &rewind).await?;
         }
-        self.flags.has_seen_fork = topic.partitions.iter().any(|info| !info.forks.is_empty());
+        self.flags.may_differ_from_cuts |= topic.partitions.iter().any(|info| !info.forks.is_empty());
         if self.progress.topic_id != target.topic_id {
             let earlier = &mut self.progress.earlier_topic_ids;
             earlier.push(self.progress.topic_id);
@@ -63,6 +64,7 @@ impl OpenTable {
             let mut ingest = Ingest::new(attempt, table, target, self, has_schemas);
             let is_finished = ingest.run(overdue_ms).await?;
             let compacted = ingest.compacted;
+            self.flags.may_differ_from_cuts |= compacted > 0;
             self.note_compaction(attempt, table, config, compacted)?;
             if !is_finished {
                 return Ok(false);
@@ -160,6 +162,7 @@ impl OpenTable {
 
     /// The offsets before the table's end were only being read again.
     pub(in crate::writer) fn note_gap(&mut self, attempt: &Attempt<impl Site>, partition: i32, offsets: Range<i64>) {
+        self.flags.may_differ_from_cuts = true;
         let end = self.progress.ends.get(partition as usize).copied().unwrap_or_default();
         let is_beginning = self.progress.files.is_none() && offsets.start == end.offset;
         if offsets.is_empty() || is_beginning {
