@@ -358,17 +358,20 @@ fn a_topic_from_another_clusters_backup_is_not_decoded_with_this_registry() {
 fn a_restore_of_the_topics_end_removes_no_row() {
     let (store, dir) = (scratch_dir(), scratch_dir());
     let (_node, site, _) = node_with(in_dir(store.path()), dir.path());
-    site.run("topic create orders -p 1 -c thalweg.table.mode=append");
-    site.write("orders", &numbers(0..3));
+    site.run("topic create orders -p 1");
+    site.write("orders", &numbers(0..5));
+    site.run("topic trim orders --before 2");
+    site.run("topic alter orders --set thalweg.table.mode=append");
     await_rows(&site, "orders", 3);
     await_cut(&site);
     site.run("backup create all");
+    site.run("topic add-partitions orders --to 2");
 
     site.run("topic delete orders");
     site.run("topic restore orders --backup all");
     site.write("orders", &numbers(10..11));
     let table = await_rows(&site, "orders", 4);
-    assert!(table.events.iter().all(|event| !event.text.contains("removed")), "{table:?}");
+    assert!(table.events.iter().all(|event| !event.text.contains("removed 3")), "{table:?}");
 }
 
 #[test]

@@ -30,8 +30,8 @@ pub enum Error {
     )]
     Compacted(String),
     #[error(
-        "a link or a restore has brought another cluster's records, and does not copy the schemas: mirror `_schemas` \
-         into an empty registry, or set thalweg.table.values=bytes; if this registry has the source's ids, set thalweg.table.trust.registry=true"
+        "a link or a restore has brought another cluster's records, and does not copy the schemas: set \
+         thalweg.table.values=bytes, or let the link mirror `_schemas`; if this registry has the source's ids, set thalweg.table.trust.registry=true"
     )]
     ForeignSchemas,
     #[error(

@@ -181,10 +181,11 @@ impl ClusterImage {
             }
             RemoteCommand::CreateTopic { origin, .. } if remote.restoring != Some(origin.seed) => return overtaken(),
             RemoteCommand::CreateTopic { name, id, assignments, configs, origin } => {
-                self.create_topic(name, id, false, assignments, configs)?;
+                self.create_topic(name.clone(), id, false, assignments, configs)?;
                 // A repeated command must leave the epoch that the restore's fork has raised.
                 self.change_topic(id, |topic| topic.origin = topic.origin.take().or(Some(Arc::new(origin))))?;
                 self.spare_topic(id);
+                self.renew_hold(&name);
             }
             RemoteCommand::EndRestore { seed } => remote.restoring = remote.restoring.filter(|it| *it != seed),
             RemoteCommand::NoteCut { token, cut } if token == remote.token => remote.cut = cut,

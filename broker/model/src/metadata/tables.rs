@@ -8,12 +8,9 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Bounds, End};
-use thalweg_messages::table::{
-    FIELDS, KEY_FIELD, MODE, TRUSTS_REGISTRY, TableEvent, TableMode, TableSize, TableState, TableStatus,
-};
+use thalweg_messages::table::{FIELDS, KEY_FIELD, MODE, TableEvent, TableMode, TableSize, TableState, TableStatus};
 use uuid::Uuid;
 
-use super::marks::is_true;
 use super::{ClusterImage, Command, ImageRecord, Outcome, Rejection, Topic};
 use crate::limits::TABLES_MAX;
 
@@ -221,10 +218,6 @@ impl Topic {
         was_copy || self.mirror.is_some() || self.succession.copy_end.is_some()
     }
 
-    pub fn trusts_registry(&self) -> bool {
-        self.configs.get(TRUSTS_REGISTRY).is_some_and(|text| is_true(text))
-    }
-
     /// The only names that its table should have. A path stands for each name on it.
     pub fn table_fields(&self) -> Option<BTreeSet<String>> {
         let list = self.configs.get(FIELDS).filter(|list| !list.trim().is_empty())?;
@@ -395,12 +388,14 @@ impl ClusterImage {
         self.renew_hold(&name);
     }
 
-    fn renew_hold(&mut self, name: &str) {
+    pub(super) fn renew_hold(&mut self, name: &str) {
         let Some(topic) = self.topics.get_mut(name) else { return };
-        let progress = self.tables.named.get(name).map(|table| &table.progress);
-        let hold = progress.filter(|progress| progress.topic_id == topic.id).map(|progress| TableHold {
-            since_ms: progress.held_since_ms,
-            offsets: progress.ends.iter().map(|end| end.stable).collect(),
+        let progress = self.tables.named.get(name).filter(|table| table.is_of(topic)).map(|table| &table.progress);
+        let hold = progress.map(|progress| {
+            // After a fork in any partition, the table may read them all again.
+            let has_forked = topic.partitions.iter().any(|info| info.forks.last_number().0 > progress.metadata_version);
+            let offsets = if has_forked { Vec::new() } else { progress.ends.iter().map(|end| end.stable).collect() };
+            TableHold { since_ms: progress.held_since_ms, offsets }
         });
         Arc::make_mut(topic).table_hold = hold.map(Arc::new);
     }

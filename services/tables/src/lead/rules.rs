@@ -57,10 +57,6 @@ pub(super) fn is_outdated_draft(table: &Table, image: &ClusterImage) -> bool {
 
 /// Whether the registry is no copy of that at its topic's source. Without a link, the table keeps what it knows.
 pub(super) fn has_foreign_schemas(table: &Table, image: &ClusterImage) -> bool {
-    if image.topic(&table.name).is_some_and(|topic| topic.trusts_registry()) {
-        return false;
-    }
-
     let source_of = |name: &str| {
         let mirror = image.topic(name)?.mirror.as_ref()?;
         Some(&image.links.get(mirror.link.as_str())?.source_cluster)

@@ -14,6 +14,7 @@ use thalweg_service::cluster::Cluster as _;
 use self::versions::later_version;
 use super::Attempt;
 use super::index::KeyIndex;
+use super::rewind::Past;
 use crate::content::Content;
 use crate::{Result, Site};
 
@@ -21,7 +22,7 @@ const EVENTS_MAX: usize = 8;
 /// The time for which the rows stay readable that a fork has taken from a table.
 const FORK_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Flags {
     /// The registry has had a subject for the topic's values.
     has_subject: bool,
@@ -34,9 +35,8 @@ struct Flags {
     recoveries: u32,
     /// No file is deleted before this date.
     spared_until_ms: i64,
-    /// A restore may bring records before the table's ends that it lacks: its topic has forked, or had removed some.
     #[serde(default)]
-    may_differ_from_cuts: bool,
+    past: Past,
 }
 
 pub(super) struct OpenTable {
@@ -63,7 +63,7 @@ impl OpenTable {
         let settings = attempt.site.settings();
         let config =
             topic.map_or_else(|| settings.topic_config_default(), |topic| settings.topic_config(&topic.configs));
-        let flags = self.flags;
+        let flags = self.flags.clone();
         let [erase_ms, retention_ms] = self.note_topic(attempt, topic, &config);
         let overdue_ms = attempt.began_ms.saturating_sub(erase_ms);
         self.note_recovery(attempt, image.generation.number).await?;

@@ -1,5 +1,8 @@
 //! Finds the offsets from which a table must read its topic again, because it no longer matches it.
 
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
 use thalweg_messages::table::TableMode;
 use thalweg_model::metadata::{ForkNumber, Table, TableProgress, TableTarget, Topic};
 
@@ -15,14 +18,36 @@ pub(super) struct Rewind {
     pub(super) cause: String,
 }
 
-/// `None` if the table has only records of the topic's present history. `may_differ_from_cuts` is false if it has
-/// every record of a topic that has never forked.
+/// The facts that tell whether a table has the same records as a cut of its topic.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Past {
+    /// The topic has had more than one history.
+    pub(super) has_forked: bool,
+    /// By partition: the end of the last offsets that were deleted before the table could read them.
+    unread_ends: BTreeMap<i32, i64>,
+}
+
+impl Past {
+    pub(super) fn note_unread(&mut self, partition: i32, end: i64) {
+        if end > 0 {
+            self.unread_ends.insert(partition, end);
+        }
+    }
+
+    /// Whether a restore has brought some of those offsets back.
+    fn has_unread_in(&self, target: &TableTarget) -> bool {
+        let start_of = |partition: i32| Some(target.bounds.get(usize::try_from(partition).ok()?)?.start);
+        self.unread_ends.iter().any(|(partition, end)| start_of(*partition).is_some_and(|start| start < *end))
+    }
+}
+
+/// `None` if the table has only records of the topic's present history.
 pub(super) async fn find(
     site: &impl Site,
     table: &Table,
     target: &TableTarget,
     topic: &Topic,
-    may_differ_from_cuts: bool,
+    past: &Past,
 ) -> Result<Option<Rewind>> {
     let progress = &table.progress;
     let followed = ForkNumber(progress.metadata_version);
@@ -45,10 +70,9 @@ pub(super) async fn find(
     // The restore's own fork tells all, unless the table and the restored cut may be of different histories.
     let is_of_followed = topic.origin.as_ref().is_some_and(|origin| origin.topic_id == Some(progress.topic_id));
     let is_first_history = topic.partitions.iter().all(|info| info.forks.began_with_first_history());
-    let is_same_history = is_of_followed && is_first_history && !may_differ_from_cuts;
-    let is_other_topic =
-        (progress.topic_id != topic.id && !is_same_history) || progress.ends.len() > target.bounds.len();
-    if is_other_topic {
+    let is_same_history = is_of_followed && is_first_history && !past.has_forked;
+    let is_other_topic = progress.topic_id != topic.id && (!is_same_history || past.has_unread_in(target));
+    if is_other_topic || progress.ends.len() > target.bounds.len() {
         cause = Some("a restore".to_owned());
     }
     if table.mode == TableMode::Upsert && has_missed_recopy(progress, target, topic) {

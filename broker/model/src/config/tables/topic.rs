@@ -220,8 +220,8 @@ topic_settings! {
         "Time for which a snapshot of the table can still be read after the next one."
         field table_snapshot_retention_ms: i64;
     "thalweg.table.trust.registry": Boolean = Is("false"), Any, Low, ClusterWide, Used;
-        "Whether the schema ids in records that a link has copied mean the same in this cluster's registry. The table \
-         otherwise decodes them only if that link mirrors `_schemas`."
+        "Whether the schema ids in records from another cluster mean the same in this cluster's registry. The table \
+         otherwise decodes them only if their link mirrors `_schemas`."
         field table_trusts_registry: bool;
     "thalweg.table.values": String = Is("auto"), OneOf(&["auto", "schema", "bytes"]), Low, ClusterWide, Used;
         "Whether the table decodes values with the registry's schemas, or keeps their bytes. `auto` decodes them once \

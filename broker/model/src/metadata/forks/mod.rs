@@ -477,8 +477,8 @@ impl ClusterImage {
 
     fn record_fork(&mut self, fork: &TopicFork, known: LeaderEpoch, date: TimestampMs) -> Result<(), Rejection> {
         let number = ForkNumber(self.version);
-        let name = self.names.get(&fork.id).ok_or(Rejection::UnknownTopic)?;
-        let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
+        let name = self.names.get(&fork.id).ok_or(Rejection::UnknownTopic)?.clone();
+        let topic = Arc::make_mut(self.topics.get_mut(&name).ok_or(Rejection::UnknownTopic)?);
 
         for (index, end) in &fork.offsets {
             let Some(info) = usize::try_from(index.0).ok().and_then(|at| topic.partitions.get_mut(at)) else {
@@ -513,6 +513,7 @@ impl ClusterImage {
                 Arc::make_mut(origin).epoch = known.0.max(epoch.0 - RESTORED_EPOCH_MARGIN - 1);
             }
         }
+        self.renew_hold(&name);
         Ok(())
     }
 }

@@ -34,11 +34,17 @@ impl OpenTable {
         let site = &attempt.site;
         if self.progress.ends.is_empty() {
             self.progress.ends = target.bounds.iter().map(|bounds| at(bounds.start)).collect();
-            self.flags.may_differ_from_cuts = target.bounds.iter().any(|bounds| bounds.start > 0);
-        } else if let Some(rewind) = rewind::find(site, table, target, topic, self.flags.may_differ_from_cuts).await? {
+            for (partition, bounds) in (0..).zip(&target.bounds) {
+                self.flags.past.note_unread(partition, bounds.start);
+            }
+        } else if let Some(rewind) = rewind::find(site, table, target, topic, &self.flags.past).await? {
             self.rewind(attempt, &rewind).await?;
+            if table.mode == TableMode::Upsert && target.bounds.iter().any(|bounds| bounds.start > 0) {
+                let text = "A key is now missing if it has lost its last record, and the earlier one has expired.";
+                self.note(attempt, text.to_owned());
+            }
         }
-        self.flags.may_differ_from_cuts |= topic.partitions.iter().any(|info| !info.forks.is_empty());
+        self.flags.past.has_forked |= topic.partitions.iter().any(|info| !info.forks.is_empty());
         if self.progress.topic_id != target.topic_id {
             let earlier = &mut self.progress.earlier_topic_ids;
             earlier.push(self.progress.topic_id);
@@ -64,7 +70,6 @@ impl OpenTable {
             let mut ingest = Ingest::new(attempt, table, target, self, has_schemas);
             let is_finished = ingest.run(overdue_ms).await?;
             let compacted = ingest.compacted;
-            self.flags.may_differ_from_cuts |= compacted > 0;
             self.note_compaction(attempt, table, config, compacted)?;
             if !is_finished {
                 return Ok(false);
@@ -87,7 +92,11 @@ impl OpenTable {
         } else {
             config.table_values == "schema" || table.fields.is_some()
         };
-        if has_schemas && table.has_foreign_schemas { Err(Error::ForeignSchemas) } else { Ok(has_schemas) }
+        if has_schemas && table.has_foreign_schemas && !config.table_trusts_registry {
+            Err(Error::ForeignSchemas)
+        } else {
+            Ok(has_schemas)
+        }
     }
 
     /// While the topic waits for the table, the offsets without records were so before the table began.
@@ -162,7 +171,7 @@ impl OpenTable {
 
     /// The offsets before the table's end were only being read again.
     pub(in crate::writer) fn note_gap(&mut self, attempt: &Attempt<impl Site>, partition: i32, offsets: Range<i64>) {
-        self.flags.may_differ_from_cuts = true;
+        self.flags.past.note_unread(partition, offsets.end);
         let end = self.progress.ends.get(partition as usize).copied().unwrap_or_default();
         let is_beginning = self.progress.files.is_none() && offsets.start == end.offset;
         if offsets.is_empty() || is_beginning {

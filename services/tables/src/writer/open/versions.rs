@@ -80,8 +80,12 @@ impl OpenTable {
         };
         let (rows, errors) = (write(&mut self.rows).await?, write(&mut self.errors).await?);
 
-        let state =
-            State { format: STATE_FORMAT, rows: &self.rows.history, errors: &self.errors.history, flags: self.flags };
+        let state = State {
+            format: STATE_FORMAT,
+            rows: &self.rows.history,
+            errors: &self.errors.history,
+            flags: self.flags.clone(),
+        };
         let path = attempt.new_path(STATES, STATE_ENDING);
         attempt.folder.put(&path, serde_json::to_vec(&state).expect("a state is plain data")).await?;
         self.progress.files = Some(TableFiles { state: path, rows, errors });
