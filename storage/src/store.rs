@@ -67,6 +67,7 @@ use self::compaction::Compactor;
 use self::deleter::Deleter;
 pub(crate) use self::deleter::name_aside;
 use self::direct::DirectBytes;
+pub(crate) use self::returned::EARLIER;
 use self::room::Stalls;
 use self::scrub::Scrubber;
 use self::unlogged::Writer;

@@ -250,6 +250,9 @@ pub struct Survey {
     /// The partitions in `led` that only a link may change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrored: Vec<u64>,
+    /// Those among them that lack keys at their ends, because their source has compacted them ahead of the copy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacking_keys: Vec<u64>,
     /// The partitions in `led` that refuse producers, and have committed all that they took before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fenced: Vec<u64>,
@@ -285,6 +288,7 @@ impl Survey {
         self.staged.extend(other.staged);
         self.checksums.extend(other.checksums);
         self.mirrored.extend(other.mirrored);
+        self.lacking_keys.extend(other.lacking_keys);
         self.fenced.extend(other.fenced);
         self.uncommitted.extend(other.uncommitted);
         self.commits.add(other.commits);

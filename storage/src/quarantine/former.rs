@@ -102,10 +102,17 @@ pub async fn unreplayed_bytes(disk: &dyn Disk, path: &Path) -> Result<u64, Stora
     }
 
     let mut size_bytes = 0;
-    for core in names_in(disk, path).await? {
-        let wal = path.join(core).join("wal");
-        for name in names_in(disk, &wal).await?.iter().filter(|name| WalFiles::is_file(name)) {
-            size_bytes += file_bytes(disk, &wal.join(name)).await?;
+    let mut states = vec![path.to_path_buf()];
+    while let Some(state) = states.pop() {
+        for core in names_in(disk, &state).await? {
+            if core == Path::new(crate::store::EARLIER) {
+                states.push(state.join(core));
+                continue;
+            }
+            let wal = state.join(core).join("wal");
+            for name in names_in(disk, &wal).await?.iter().filter(|name| WalFiles::is_file(name)) {
+                size_bytes += file_bytes(disk, &wal.join(name)).await?;
+            }
         }
     }
     Ok(size_bytes)

@@ -1,8 +1,8 @@
 //! The directories that deleted topics have left on a drive that was dead at the time.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::{Entry, move_durably, names_in, relocate, report, reserve};
+use super::{Entry, names_in, relocate, report, reserve};
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::store::name_aside;
@@ -14,19 +14,16 @@ pub async fn partition_dirs(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<Entry
     Ok(entries.filter(|entry| entry.partition().is_some()).collect())
 }
 
-/// Moves a directory that no log uses into the quarantine, if it still belongs to the deleted topic.
-pub async fn admit_leftover(disk: &dyn Disk, leftover: &Entry, topic_id: [u8; 16]) -> Result<(), StorageError> {
+/// The name to which the caller renames such a directory, while no replica can take it. A start goes on from there.
+pub fn leftover_aside(leftover: &Entry) -> PathBuf {
+    leftover.dir.with_file_name(name_aside(&leftover.dir, GroupId(0), "stray"))
+}
+
+/// Moves a directory that has its [`leftover_aside`] name into the quarantine.
+pub async fn admit_leftover(disk: &dyn Disk, leftover: &Entry) -> Result<(), StorageError> {
     let Some((log_dir, name)) = leftover.dir.parent().zip(leftover.dir.file_name()) else { return Ok(()) };
-    if leftover.topic_id(disk).await != Some(topic_id) {
-        return Ok(());
-    }
-
-    // A new topic may take the name at any time, so that is freed first. After a crash, the next start goes on.
-    let aside = log_dir.join(name_aside(&leftover.dir, GroupId(0), "stray"));
-    move_durably(disk, &leftover.dir, &aside).await?;
-
     let entry = reserve(disk, log_dir, name).await?;
-    relocate(disk, &aside, &entry).await?;
+    relocate(disk, &leftover_aside(leftover), &entry).await?;
     report(&entry);
     Ok(())
 }

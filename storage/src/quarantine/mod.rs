@@ -20,7 +20,7 @@ use thalweg_protocol::{KafkaOffset, uuid_text};
 pub use self::former::{adopt_former, remove_unreplayed, unreplayed_bytes, unreplayed_files};
 pub(crate) use self::former::{adopt_lost_segments, keep_unreplayed};
 pub use self::free::free_known;
-pub use self::leftovers::{admit_leftover, partition_dirs};
+pub use self::leftovers::{admit_leftover, leftover_aside, partition_dirs};
 pub use self::segments::{Span, span_of};
 use crate::Stride;
 use crate::error::StorageError;

@@ -23,6 +23,9 @@ use crate::types::GroupId;
 const WANTED: &str = "wanted";
 /// With this file the state is kept afterwards, for the quarantine.
 const KEPT: &str = "kept";
+/// The folder with the state of an earlier return, if the drive has failed again before that was adopted. It can have
+/// such a folder itself.
+pub(crate) const EARLIER: &str = "earlier";
 
 pub(super) fn aside(log_dir: &Path) -> PathBuf {
     log_dir.join("thalweg").join("returned")
@@ -35,9 +38,14 @@ pub(super) fn aside(log_dir: &Path) -> PathBuf {
 pub async fn put_aside(disk: Rc<dyn Disk>, log_dir: &Path) -> Result<(), StorageError> {
     let (disk, aside, dir) = (disk.as_ref(), aside(log_dir), log_dir.join("thalweg"));
     remove_dir(disk, &staging_in(log_dir)).await?;
-    for (core, from) in find_cores(disk, &[log_dir.to_path_buf()]).await? {
+    let cores = find_cores(disk, &[log_dir.to_path_buf()]).await?;
+    let present = names_in(disk, &aside).await?;
+    let has_earlier =
+        present.iter().filter_map(|name| core_named(name)).any(|core| cores.iter().any(|(found, _)| *found == core));
+    push_down(disk, &aside, has_earlier).await?;
+
+    for (core, from) in cores {
         let to = aside.join(format!("core-{core}"));
-        remove_dir(disk, &to).await?;
         disk.create_dir_all(&aside).await.map_err(StorageError::io("create", &aside))?;
         disk.rename(&from, &to).await.map_err(StorageError::io("rename", &from))?;
         disk.sync_dir(&aside).await.map_err(StorageError::sync(&aside))?;
@@ -54,6 +62,19 @@ pub async fn put_aside(disk: Rc<dyn Disk>, log_dir: &Path) -> Result<(), Storage
         Err(_) => Ok(()),
         Ok(()) => disk.sync_dir(&dir).await.map_err(StorageError::sync(&dir)),
     }
+}
+
+/// Makes the state in `aside` its earlier state if `is_due`, and finishes such a step that a crash has interrupted.
+async fn push_down(disk: &dyn Disk, aside: &Path, is_due: bool) -> Result<(), StorageError> {
+    let moving = aside.with_extension("moving");
+    if is_due {
+        quarantine::move_durably(disk, aside, &moving).await?;
+    }
+    if names_in(disk, &moving).await?.is_empty() {
+        return Ok(());
+    }
+    disk.create_dir_all(aside).await.map_err(StorageError::io("create", aside))?;
+    quarantine::move_durably(disk, &moving, &aside.join(EARLIER)).await
 }
 
 /// The data directories that hold state which was set aside.
@@ -134,23 +155,33 @@ pub(super) async fn take_wanted(
     log_dirs: &[PathBuf],
     lost: &Lost,
 ) -> Result<Vec<LogRef>, StorageError> {
-    let mut logs = Vec::new();
+    let mut logs: Vec<LogRef> = Vec::new();
     for aside in log_dirs.iter().map(|log_dir| aside(log_dir)) {
         let file = aside.join(WANTED);
-        let wanted: BTreeSet<GroupId> = match disk.read_file(&file).await {
+        let mut wanted: BTreeSet<GroupId> = match disk.read_file(&file).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             read => {
                 let read = read.map_err(StorageError::io("read", &file))?;
                 String::from_utf8_lossy(&read).lines().filter_map(|line| line.parse().ok()).map(GroupId).collect()
             }
         };
-        let names = disk.read_dir(&aside).await.map_err(StorageError::io("list", &aside))?;
-        let owners = Owners::read_file(disk.as_ref(), &aside.join(owners::FILE_NAME)).await?;
-        for name in names {
-            let Some(core) = core_named(&name) else { continue };
-            let replayed =
-                recover(disk, core, &aside.join(&name), log_dirs, lost, &owners, Scope::Returned(&wanted)).await?;
-            logs.extend(replayed.logs.into_values());
+
+        // Each group comes from the latest state that has it.
+        let mut next = Some(aside);
+        while let Some(state) = next {
+            let names = disk.read_dir(&state).await.map_err(StorageError::io("list", &state))?;
+            let owners = Owners::read_file(disk.as_ref(), &state.join(owners::FILE_NAME)).await?;
+            for name in &names {
+                let Some(core) = core_named(name) else { continue };
+                let replayed =
+                    recover(disk, core, &state.join(name), log_dirs, lost, &owners, Scope::Returned(&wanted)).await?;
+                logs.extend(replayed.logs.into_values());
+            }
+
+            for log in &logs {
+                wanted.remove(&log.borrow().group());
+            }
+            next = names.iter().any(|name| name == Path::new(EARLIER)).then(|| state.join(EARLIER));
         }
     }
     Ok(logs)

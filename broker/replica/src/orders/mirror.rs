@@ -38,6 +38,8 @@ pub struct Append {
     pub log_start: i64,
     /// The copy gains on its source, and can afford to wait for this cluster's producers.
     pub may_yield: bool,
+    /// Before this offset the copy lacks keys, because their source has compacted them ahead of it.
+    pub whole_from: i64,
 }
 
 #[derive(Debug)]

@@ -118,6 +118,8 @@ pub struct Partition {
     fence: Option<Arc<Fence>>,
     /// Producers may retry until then. The fence's first refusal sets it.
     fence_retries_until: Option<MonotonicMs>,
+    /// As in the last [`crate::orders::mirror::Append`] that this replica took as a mirror's leader.
+    pub(crate) copy_whole_from: KafkaOffset,
     /// The seed of a restored partition, and the offset at which it continues.
     origin: Option<(u64, KafkaOffset)>,
     forks: forks::ForkState,
@@ -189,6 +191,7 @@ impl Partition {
             mirror: None,
             fence: None,
             fence_retries_until: None,
+            copy_whole_from: KafkaOffset::ZERO,
             origin: None,
             forks: forks::ForkState::default(),
             is_attached: false,

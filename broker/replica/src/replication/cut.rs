@@ -288,6 +288,9 @@ fn report(host: &impl ReplicaHost, group: GroupId, is_done: bool, survey: &mut S
         survey.open.extend(log.open_transactions().iter().map(|(id, first)| (group.0, status.term.0, id.0, first.0)));
         if partition.is_mirror() {
             survey.mirrored.push(group.0);
+            if end.offset < partition.copy_whole_from.0 {
+                survey.lacking_keys.push(group.0);
+            }
         }
         if partition.is_fenced_off() {
             survey.fenced.push(group.0);

@@ -150,7 +150,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
         self.with(is_wanted, |partition| Ok(Self::position(partition)))
     }
 
-    async fn append(&self, Append { at, batches, fill_to, log_start, may_yield }: Append) -> Result<End> {
+    async fn append(&self, Append { at, batches, fill_to, log_start, may_yield, whole_from }: Append) -> Result<End> {
         let size_max_bytes = self.host.settings().socket_request_max_bytes.min(BATCH_MAX_BYTES);
         let may_yield = may_yield && batches.iter().map(Bytes::len).sum::<usize>() > pace::SLICE_BYTES;
         let (mut end, mut batches) = (KafkaOffset(at), batches.into_iter());
@@ -164,6 +164,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
                     return Err(OrderError::Moved);
                 }
                 partition.check_appendable(self.host)?;
+                partition.copy_whole_from = KafkaOffset(whole_from);
                 let mut slice_bytes = 0;
                 while let Some(batch) = batches.as_slice().first().cloned()
                     && !Limit::MirrorSliceBytes.is_reached(slice_bytes, slice_max_bytes)

@@ -66,7 +66,17 @@ impl Core {
         }
 
         for (leftover, topic_id) in leftovers {
-            quarantine::admit_leftover(disk.as_ref(), &leftover, topic_id).await?;
+            // A new replica of that name moves the directory itself. This core publishes the metadata, so none can
+            // begin between the check and a rename that blocks.
+            if leftover.topic_id(disk.as_ref()).await != Some(topic_id) || self.is_assigned(&leftover) {
+                continue;
+            }
+            match std::fs::rename(&leftover.dir, quarantine::leftover_aside(&leftover)) {
+                Ok(()) => quarantine::admit_leftover(disk.as_ref(), &leftover).await?,
+                Err(error) => {
+                    tracing::error!(dir = %leftover.dir.display(), %error, "cannot rename a deleted topic's directory")
+                }
+            }
         }
         Ok(())
     }

@@ -296,7 +296,8 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
                     .await?;
 
             let may_yield = stream.gain.borrow().is_gaining;
-            let append = Append { at: end.offset, batches, fill_to, log_start: start, may_yield };
+            let whole_from = replica.status.borrow().whole_from;
+            let append = Append { at: end.offset, batches, fill_to, log_start: start, may_yield, whole_from };
             let Done::Appended(after) = replica.order(site, Order::Append(append)).await? else {
                 return Err(Error::unexpected_reply());
             };

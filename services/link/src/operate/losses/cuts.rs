@@ -40,11 +40,12 @@ pub(in crate::operate) fn of_doubtful_cut(seen: &Seen<'_>, cover: Option<Cover<'
     None
 }
 
-/// For a mirror of a link without cuts: it lacks records that the source had when the copy began.
+/// For a mirror of a link without cuts: it lacks records that the source had when the copy began, or keys that the
+/// source has compacted ahead of it.
 pub(in crate::operate) fn of_first_copy(seen: &Seen<'_>) -> Option<Loss> {
     let mut partitions = seen.mirror.partitions.iter().zip(&seen.status.partitions);
-    let (_, status) =
-        partitions.find(|(known, status)| status.end.is_some_and(|end| end.offset < known.may_skip_to))?;
+    let (_, status) = partitions
+        .find(|(known, status)| status.end.is_some_and(|end| end.offset < known.may_skip_to.max(status.whole_from)))?;
 
     let detail = format!("the copy of partition {} has not finished; {WAYS_OUT}", status.partition);
     Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))

@@ -97,6 +97,7 @@ impl Draft<'_> {
     fn add_topics(&mut self, rounds: &Rounds, names: &[String]) {
         let unmarked: BTreeSet<u64> = rounds.held.rest.unmarked.iter().copied().collect();
         let mirrored: BTreeSet<u64> = rounds.ends.rest.mirrored.iter().copied().collect();
+        let lacking_keys: BTreeSet<u64> = rounds.ends.rest.lacking_keys.iter().copied().collect();
 
         for topic in names.iter().filter_map(|name| self.image.topic(name)) {
             let is_copy = topic.mirror.is_some() || !topic.succession.generation.is_first() || topic.origin.is_some();
@@ -108,6 +109,10 @@ impl Draft<'_> {
                 }
                 if mirrored.contains(&info.group.0) != topic.active_mirror().is_some() {
                     return Err(Trouble::Switching);
+                }
+                if lacking_keys.contains(&info.group.0) && topic.active_mirror().is_some_and(|mirror| !mirror.has_cuts)
+                {
+                    return Err(Trouble::Unfinished(index));
                 }
                 offered.partitions.push(bounds);
                 offered.epochs.push(Term(leader.term).leader_epoch().0);

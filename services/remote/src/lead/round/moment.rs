@@ -53,10 +53,15 @@ fn topics_with(draft: &Draft, internal: Option<&str>) -> Vec<String> {
 
 fn judge_partitions(rounds: &Rounds, draft: &mut Draft) {
     const UNCOMMITTED: &str = "records with acks=1 or write caching were acknowledged, and not yet committed";
+    const LACKING_KEYS: &str = "its source has compacted keys that its link has not copied yet";
     let image = draft.image.clone();
+    let lacking_keys: BTreeSet<u64> = rounds.ends.rest.lacking_keys.iter().copied().collect();
     let uncommitted: BTreeSet<u64> = rounds.ends.rest.uncommitted.iter().copied().collect();
 
     for (topic, coverage) in draft.topics.clone() {
+        // A link with cuts saves its mirrors at a cut that has all keys.
+        let is_loose =
+            image.topic(&topic).and_then(|topic| topic.active_mirror()).is_some_and(|mirror| !mirror.has_cuts);
         for info in partitions(&image, &topic) {
             let Some((led, bounds)) = rounds.partition(info) else {
                 draft.add_trouble(info.group, Trouble::NoLeader);
@@ -64,8 +69,12 @@ fn judge_partitions(rounds: &Rounds, draft: &mut Draft) {
             };
 
             let open = led.open.clone();
-            let stale =
-                uncommitted.contains(&info.group.0).then(|| Stale { as_of_ms: None, reason: UNCOMMITTED.to_owned() });
+            let reason = if uncommitted.contains(&info.group.0) {
+                Some(UNCOMMITTED)
+            } else {
+                (is_loose && lacking_keys.contains(&info.group.0)).then_some(LACKING_KEYS)
+            };
+            let stale = reason.map(|reason| Stale { as_of_ms: None, reason: reason.to_owned() });
             let wanted = Wanted { node: led.node, term: Term(led.term), coverage, bounds, open, stale };
             draft.wanted.insert(info.group, wanted);
         }
