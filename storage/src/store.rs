@@ -59,7 +59,7 @@ pub use self::open::RecoveredGroup;
 pub use self::open::listings::Listings;
 pub use self::owners::Owners;
 pub use self::rehome::{Lost, cores_on_full_drive, missing_cores, rehome};
-pub use self::returned::{forget_returned, keep_returned, put_aside, want_returned, with_returned};
+pub use self::returned::{forget_returned, keep_returned, put_aside, sought_in, want_returned, with_returned};
 pub use self::scrub::ScrubBudget;
 pub use self::unlogged::{Urgency, WRITE_DELAY_MAX_MS};
 

@@ -149,7 +149,8 @@ impl WalDirs {
 
         let before = self.linked_logs(files).await?;
         rehome(Rc::clone(&disk), &self.places.log_dirs, cores, lost).await.map_err(WalDirError::Rehome)?;
-        let after: BTreeSet<PathBuf> = self.linked_logs(files).await?.into_values().collect();
+        let mut after: BTreeSet<PathBuf> = self.linked_logs(files).await?.into_values().collect();
+        after.extend(self.kept_logs(files).await?);
         for log in before.values().filter(|log| has_prefix(log) && !after.contains(*log)) {
             // The rehoming has put its records into checkpoints.
             assert!(self.is_writable(log), "{} is not this node's", log.display());
@@ -314,6 +315,21 @@ impl WalDirs {
             }
         }
         Ok(cores)
+    }
+
+    /// The logs of the returned drives' states that the quarantine keeps.
+    async fn kept_logs(&self, files: Files<'_>) -> Result<Vec<PathBuf>, StorageError> {
+        let mut logs = Vec::new();
+        for log_dir in &self.places.log_dirs {
+            for state in files.named(&log_dir.join(CORES), "returned-").await? {
+                for core in files.named(&state, "core-").await? {
+                    if let Some(target) = files.link_of(&core)? {
+                        logs.extend(files.resolve(&target)?);
+                    }
+                }
+            }
+        }
+        Ok(logs)
     }
 
     /// The existing logs that cores link to, by core.

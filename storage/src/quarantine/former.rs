@@ -12,6 +12,7 @@ use crate::error::StorageError;
 use crate::io::Disk;
 use crate::log::forgotten::is_lost;
 use crate::log::{LogRef, remove_dir};
+use crate::store::EARLIER;
 use crate::wal::extent::WalFiles;
 
 /// Release 0.4.0 put this file into a directory from which its partition could continue. It has the directory's whole
@@ -102,27 +103,43 @@ pub async fn unreplayed_bytes(disk: &dyn Disk, path: &Path) -> Result<u64, Stora
     }
 
     let mut size_bytes = 0;
-    let mut states = vec![path.to_path_buf()];
+    for file in wal_files_of(disk, path).await? {
+        size_bytes += file_bytes(disk, &file).await?;
+    }
+    Ok(size_bytes)
+}
+
+/// The files of the write-ahead logs in a returned drive's state. With `thalweg.wal.dir`, they lie behind links.
+async fn wal_files_of(disk: &dyn Disk, state: &Path) -> Result<Vec<PathBuf>, StorageError> {
+    let mut files = Vec::new();
+    let mut states = vec![state.to_path_buf()];
     while let Some(state) = states.pop() {
-        for core in names_in(disk, &state).await? {
-            if core == Path::new(crate::store::EARLIER) {
-                states.push(state.join(core));
-                continue;
-            }
-            let wal = state.join(core).join("wal");
-            for name in names_in(disk, &wal).await?.iter().filter(|name| WalFiles::is_file(name)) {
-                size_bytes += file_bytes(disk, &wal.join(name)).await?;
+        for name in names_in(disk, &state).await? {
+            if name == Path::new(EARLIER) {
+                states.push(state.join(name));
+            } else if name.as_os_str().as_bytes().starts_with(b"core-") {
+                let wal = state.join(name).join("wal");
+                let names = names_in(disk, &wal).await?.into_iter().filter(|name| WalFiles::is_file(name));
+                files.extend(names.map(|name| wal.join(name)));
             }
         }
     }
-    Ok(size_bytes)
+    Ok(files)
+}
+
+/// Deletes a returned drive's state, with the records behind its links.
+pub(crate) async fn remove_state(disk: &dyn Disk, state: &Path) -> Result<(), StorageError> {
+    for file in wal_files_of(disk, state).await? {
+        disk.remove_file(&file).await.map_err(StorageError::io("remove", &file))?;
+    }
+    remove_dir(disk, state).await
 }
 
 /// Deletes one of the [`unreplayed_files`] for good.
 pub async fn remove_unreplayed(disk: &dyn Disk, path: &Path) -> Result<(), StorageError> {
     assert!(is_lost(path), "{} is in use", path.display());
     if is_kept_state(path) {
-        return remove_dir(disk, path).await;
+        return remove_state(disk, path).await;
     }
     disk.remove_file(path).await.map_err(StorageError::io("remove", path))
 }

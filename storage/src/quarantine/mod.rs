@@ -18,7 +18,7 @@ use bytes::Bytes;
 use thalweg_protocol::{KafkaOffset, uuid_text};
 
 pub use self::former::{adopt_former, remove_unreplayed, unreplayed_bytes, unreplayed_files};
-pub(crate) use self::former::{adopt_lost_segments, keep_unreplayed};
+pub(crate) use self::former::{adopt_lost_segments, keep_unreplayed, remove_state};
 pub use self::free::free_known;
 pub use self::leftovers::{admit_leftover, leftover_aside, partition_dirs};
 pub use self::segments::{Span, span_of};

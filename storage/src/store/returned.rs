@@ -108,6 +108,27 @@ pub async fn want_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], groups: &[G
     Ok(())
 }
 
+/// The groups that a start has sought in all these directories, in vain if they are still lost.
+///
+/// # Errors
+/// When the disk fails.
+pub async fn sought_in(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<BTreeSet<GroupId>, StorageError> {
+    let mut each = Vec::new();
+    for log_dir in log_dirs {
+        each.push(read_wanted(disk.as_ref(), &aside(log_dir)).await?.unwrap_or_default());
+    }
+    Ok(each.into_iter().reduce(|all, sought| &all & &sought).unwrap_or_default())
+}
+
+async fn read_wanted(disk: &dyn Disk, aside: &Path) -> Result<Option<BTreeSet<GroupId>>, StorageError> {
+    let file = aside.join(WANTED);
+    let read = match disk.read_file(&file).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(StorageError::io("read", &file))?,
+    };
+    Ok(Some(String::from_utf8_lossy(&read).lines().filter_map(|line| line.parse().ok()).map(GroupId).collect()))
+}
+
 /// Has the state that was set aside kept when it is no longer needed. A recovery may have given up its records.
 ///
 /// # Errors
@@ -122,7 +143,13 @@ pub async fn keep_returned(disk: Rc<dyn Disk>, log_dirs: &[PathBuf]) -> Result<(
 async fn forget(disk: &dyn Disk, log_dir: &Path) -> Result<(), StorageError> {
     let state = aside(log_dir);
     if !names_in(disk, &state).await?.iter().any(|name| name == Path::new(KEPT)) {
-        return remove_dir(disk, &state).await;
+        // After a crash, no start may adopt a log that has lost some of its files.
+        let wanted = state.join(WANTED);
+        if disk.read_file(&wanted).await.is_ok() {
+            disk.remove_file(&wanted).await.map_err(StorageError::io("remove", &wanted))?;
+            disk.sync_dir(&state).await.map_err(StorageError::sync(&state))?;
+        }
+        return quarantine::remove_state(disk, &state).await;
     }
     quarantine::keep_unreplayed(disk, &state).await
 }
@@ -157,14 +184,7 @@ pub(super) async fn take_wanted(
 ) -> Result<Vec<LogRef>, StorageError> {
     let mut logs: Vec<LogRef> = Vec::new();
     for aside in log_dirs.iter().map(|log_dir| aside(log_dir)) {
-        let file = aside.join(WANTED);
-        let mut wanted: BTreeSet<GroupId> = match disk.read_file(&file).await {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            read => {
-                let read = read.map_err(StorageError::io("read", &file))?;
-                String::from_utf8_lossy(&read).lines().filter_map(|line| line.parse().ok()).map(GroupId).collect()
-            }
-        };
+        let Some(mut wanted) = read_wanted(disk.as_ref(), &aside).await? else { continue };
 
         // Each group comes from the latest state that has it.
         let mut next = Some(aside);

@@ -393,9 +393,16 @@ impl ClusterImage {
         let progress = self.tables.named.get(name).filter(|table| table.is_of(topic)).map(|table| &table.progress);
         let hold = progress.map(|progress| {
             // After a fork in any partition, the table may read them all again.
-            let has_forked = topic.partitions.iter().any(|info| info.forks.last_number().0 > progress.metadata_version);
-            let offsets = if has_forked { Vec::new() } else { progress.ends.iter().map(|end| end.stable).collect() };
-            TableHold { since_ms: progress.held_since_ms, offsets }
+            let forks = topic.partitions.iter().filter_map(|info| info.forks.last());
+            let forked_ms =
+                forks.filter(|fork| fork.number.0 > progress.metadata_version).map(|fork| fork.date.0).max();
+            match forked_ms {
+                Some(forked_ms) => TableHold { since_ms: progress.held_since_ms.max(forked_ms), offsets: Vec::new() },
+                None => {
+                    let offsets = progress.ends.iter().map(|end| end.stable).collect();
+                    TableHold { since_ms: progress.held_since_ms, offsets }
+                }
+            }
         });
         Arc::make_mut(topic).table_hold = hold.map(Arc::new);
     }

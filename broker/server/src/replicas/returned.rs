@@ -12,7 +12,7 @@ use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_reactor::join_all;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::quarantine::{self, Entry};
-use thalweg_storage::store::{forget_returned, keep_returned, want_returned, with_returned};
+use thalweg_storage::store::{forget_returned, keep_returned, sought_in, want_returned, with_returned};
 use thalweg_storage::{StorageError, Stride};
 use uuid::Uuid;
 
@@ -91,6 +91,7 @@ impl Core {
 
     async fn look_after_returned(&self) -> Result<(), StorageError> {
         let dirs = with_returned(direct_disk(), &self.shared.config.log_dirs).await?;
+        let sought = sought_in(direct_disk(), &dirs).await?;
         let mut before = Vec::new();
         while !dirs.is_empty() {
             thalweg_reactor::sleep(LOOK_INTERVAL).await;
@@ -105,7 +106,7 @@ impl Core {
             }
             let stuck = self.without_leader_or_log(lost).await;
             let wanted: Vec<GroupId> = stuck.iter().filter(|group| before.contains(*group)).copied().collect();
-            if !wanted.is_empty() {
+            if wanted.iter().any(|group| !sought.contains(group)) {
                 tracing::warn!(
                     partitions = wanted.len(),
                     "a drive is back, and has replicas that no other node has: restarting to restore them"

@@ -23,6 +23,9 @@ pub(super) struct Rewind {
 pub(super) struct Past {
     /// The topic has had more than one history.
     pub(super) has_forked: bool,
+    /// Compaction had removed some records before the table could read them.
+    #[serde(default)]
+    pub(super) has_missed_compacted: bool,
     /// By partition: the end of the last offsets that were deleted before the table could read them.
     unread_ends: BTreeMap<i32, i64>,
 }
@@ -72,7 +75,8 @@ pub(super) async fn find(
     let is_first_history = topic.partitions.iter().all(|info| info.forks.began_with_first_history());
     let is_same_history = is_of_followed && is_first_history && !past.has_forked;
     let is_other_topic = progress.topic_id != topic.id && (!is_same_history || past.has_unread_in(target));
-    if is_other_topic || progress.ends.len() > target.bounds.len() {
+    let has_lost_records = progress.ends.iter().skip(target.bounds.len()).any(|end| end.offset > 0);
+    if is_other_topic || has_lost_records {
         cause = Some("a restore".to_owned());
     }
     if table.mode == TableMode::Upsert && has_missed_recopy(progress, target, topic) {

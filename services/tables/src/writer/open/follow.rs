@@ -38,11 +38,15 @@ impl OpenTable {
                 self.flags.past.note_unread(partition, bounds.start);
             }
         } else if let Some(rewind) = rewind::find(site, table, target, topic, &self.flags.past).await? {
-            self.rewind(attempt, &rewind).await?;
+            self.rewind(attempt, table.mode, &rewind).await?;
             if table.mode == TableMode::Upsert && target.bounds.iter().any(|bounds| bounds.start > 0) {
-                let text = "A key is now missing if it has lost its last record, and the earlier one has expired.";
+                let text = "The topic's first records have expired. A key that had one may now be missing, or have \
+                    an earlier value from another partition.";
                 self.note(attempt, text.to_owned());
             }
+        }
+        if self.progress.topic_id != target.topic_id {
+            self.note_doubts(attempt, table, target);
         }
         self.flags.past.has_forked |= topic.partitions.iter().any(|info| !info.forks.is_empty());
         if self.progress.topic_id != target.topic_id {
@@ -70,6 +74,7 @@ impl OpenTable {
             let mut ingest = Ingest::new(attempt, table, target, self, has_schemas);
             let is_finished = ingest.run(overdue_ms).await?;
             let compacted = ingest.compacted;
+            self.flags.past.has_missed_compacted |= compacted > 0;
             self.note_compaction(attempt, table, config, compacted)?;
             if !is_finished {
                 return Ok(false);
@@ -79,6 +84,19 @@ impl OpenTable {
         self.flags.was_paused = false;
         (self.progress.as_of_ms, self.progress.held_since_ms) = (Some(target.taken_ms), target.taken_ms);
         Ok(true)
+    }
+
+    /// Names the differences from a restored topic that the table cannot mend without giving rows up.
+    fn note_doubts(&mut self, attempt: &Attempt<impl Site>, table: &Table, target: &TableTarget) {
+        let remedy = "A new table would have exactly the topic's records.";
+        if self.flags.past.has_forked && target.bounds.iter().any(|bounds| bounds.start > 0) {
+            let doubt = "The rows from before the restored topic's start stay, and may be of another history.";
+            self.note(attempt, format!("{doubt} {remedy}"));
+        }
+        if self.flags.past.has_missed_compacted && table.mode == TableMode::Append {
+            let doubt = "The table may lack restored records that compaction had removed before it could read them.";
+            self.note(attempt, format!("{doubt} {remedy}"));
+        }
     }
 
     /// Whether values are decoded. A list of fields has no use for their bytes.
@@ -137,7 +155,13 @@ impl OpenTable {
     }
 
     /// The rows that it removes may be the last copies of their records, so a tag keeps the snapshot before it.
-    async fn rewind(&mut self, attempt: &Attempt<impl Site>, Rewind { offsets, cause }: &Rewind) -> Result<()> {
+    async fn rewind(
+        &mut self,
+        attempt: &Attempt<impl Site>,
+        mode: TableMode,
+        Rewind { offsets, cause }: &Rewind,
+    ) -> Result<()> {
+        let may_replace_rows = mode == TableMode::Upsert;
         let has_lost_partitions = self.progress.ends.len() > offsets.len();
         let lowest = offsets.iter().copied().min().filter(|_| !has_lost_partitions).unwrap_or(0);
         let tag = Tag { name: format!("before-{}", attempt.version), until_ms: attempt.began_ms + FORK_RETENTION_MS };
@@ -147,13 +171,14 @@ impl OpenTable {
         let sequence = self.rows.history.next_sequence() - 1;
         for content in [&mut self.rows, &mut self.errors] {
             let killed = content.kill_from(attempt, offsets, lowest).await?;
-            if let Some(snapshot) = content.history.snapshots.last_mut().filter(|_| killed > 0) {
+            if let Some(snapshot) = content.history.snapshots.last_mut().filter(|_| killed > 0 || may_replace_rows) {
                 snapshot.tag = Some(tag.clone());
             }
             removed += killed;
         }
 
         self.progress.as_of_ms = None;
+        self.progress.held_since_ms = attempt.began_ms;
         self.progress.ends.resize(offsets.len(), End::default());
         for (end, offset) in self.progress.ends.iter_mut().zip(offsets).filter(|(_, offset)| **offset != KEPT) {
             *end = at(*offset);
@@ -161,7 +186,7 @@ impl OpenTable {
         let partitions = offsets.iter().filter(|offset| **offset != KEPT).count();
         let mut text =
             format!("After {cause}, the table removed {removed} rows and read {partitions} of its partitions again.");
-        if removed > 0 {
+        if removed > 0 || may_replace_rows {
             text +=
                 &format!(" Snapshot {sequence}, with the tag `{}`, keeps the earlier state for seven days.", tag.name);
         }
