@@ -119,6 +119,33 @@ fn a_topic_that_was_deleted_while_its_drive_was_dead_appears_in_the_quarantine()
     assert_eq!(operate(node.bootstrap(), &format!("consume {kept} -e")).trim(), "secret");
 }
 
+#[test]
+fn a_drive_that_returns_twice_still_has_its_sole_copies() {
+    if !thalweg_testkit::have("dead-drive-twice", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = thalweg_testkit::scratch_dir();
+    let drive = SmallDisk::mount(dir.path(), SIZE);
+    let mut node = Broker::prepare(Options::default().cores(2));
+    let both = format!("{},{}", node.data_dir().display(), dir.path().join("data").display());
+    node.options_mut().properties.push(("log.dirs".to_owned(), both));
+    node.restart();
+    for topic in ALONE {
+        operate(node.bootstrap(), &format!("topic create {topic}"));
+        operate(node.bootstrap(), &format!("produce {topic} last"));
+    }
+
+    // The second core's write-ahead log is on the drive, and has the only copy of some records.
+    for mode in ["ro", "rw", "ro", "rw"] {
+        node.kill9();
+        drive.remount(&format!("remount,{mode}"));
+        node.restart();
+    }
+    for topic in ALONE {
+        assert_eq!(eventually(|| try_operate(node.bootstrap(), &format!("consume {topic} -e"))).trim(), "last");
+    }
+}
+
 /// Each core has its write-ahead log on a drive of its own: first the drive of core 1 dies, then, with the directories the other way round, that
 /// of core 0, which has the cluster's metadata.
 #[test]
