@@ -40,8 +40,8 @@ pub async fn put_aside(disk: Rc<dyn Disk>, log_dir: &Path) -> Result<(), Storage
     remove_dir(disk, &staging_in(log_dir)).await?;
     let cores = find_cores(disk, &[log_dir.to_path_buf()]).await?;
     let present = names_in(disk, &aside).await?;
-    let has_earlier =
-        present.iter().filter_map(|name| core_named(name)).any(|core| cores.iter().any(|(found, _)| *found == core));
+    let cores_aside: BTreeSet<_> = present.iter().filter_map(|name| core_named(name)).collect();
+    let has_earlier = cores.iter().any(|(core, _)| cores_aside.contains(core));
     push_down(disk, &aside, has_earlier).await?;
 
     for (core, from) in cores {

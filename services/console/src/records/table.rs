@@ -29,7 +29,9 @@ pub(super) fn row(record: &Seen<'_>, headers: &[Header<'_>], origins: [Option<Or
     let [key_schema, value_schema] =
         origins.map(|origin| cell(origin.map(|it| it.to_string().into_bytes()).as_deref()));
 
-    let (partition, offset, partitions) = (record.partition, record.offset(), record.rules().partitions);
+    let partition = record.partition;
+    let offset = record.offset();
+    let partitions = record.rules().partitions;
     format!("{partition},{offset},{time},{key},{value},{headers},{key_schema},{value_schema},{partitions}\r\n")
 }
 

@@ -51,7 +51,7 @@ pub(crate) async fn run<S: Site>(site: S, budgets: Rc<Budgets>, name: String, id
             }
             Err(error) => {
                 open = None;
-                // A recovery of the metadata can lose a table that nobody has dropped.
+                // The report deletes the files of a missing table, but a recovery of the metadata may only have lost it.
                 if site.image().generation == generation {
                     report(&site, &table, &error).await;
                 }

@@ -69,7 +69,7 @@ pub(crate) async fn save_producers(log: &LogRef, snapshot: &RefCell<ProducerSnap
     for (id, entry) in committed.iter() {
         stride.advance().await;
         if entry.transaction_first_offset.is_some() {
-            // It stays in the checkpoint. Nobody could find or abort the transaction of a producer in a lost snapshot.
+            // The producer stays in the checkpoint. A lost snapshot would hide its open transaction for good.
             entries.remove(&id);
         } else {
             encode_entry(id, entry, &mut encoded);

@@ -165,11 +165,8 @@ impl<S: Site> Lead<S> {
         }
 
         let members = site.members().await;
-        match needed
-            .into_iter()
-            .find(|info| !members.has_leader_of(info))
-            .and_then(|info| image.groups.get(&info.group))
-        {
+        let leaderless = needed.into_iter().find(|info| !members.has_leader_of(info));
+        match leaderless.and_then(|info| image.groups.get(&info.group)) {
             Some((topic, index)) => Err(Error::Unavailable(format!(
                 "nothing is restored, because the coordinator of {topic}-{index} has no leader; recover it first"
             ))),

@@ -56,7 +56,7 @@ pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config, lo
     remarks
 }
 
-/// A topic that comes without its cluster's registry has foreign schema ids, whoever vouched for them there.
+/// The topic's schema ids belong to another cluster's registry, and so does its setting of trust.
 pub(super) fn mark_as_copied(topic: &mut SavedTopic) {
     topic.has_copied_records = true;
     topic.configs.remove(thalweg_messages::table::TRUSTS_REGISTRY);

@@ -341,7 +341,9 @@ fn a_read_of_a_replaced_log_is_not_cached_for_its_successor() {
         pair.follower.run(store.checkpoint()).unwrap();
         drop(store);
         pair.restart();
-        let (log, store, transfer) = (pair.log(), pair.follower.store.clone(), pair.pack_transfer());
+        let log = pair.log();
+        let store = pair.follower.store.clone();
+        let transfer = pair.pack_transfer();
         let last = log.borrow().last_index();
         log.borrow_mut().commit(last);
         let delivery = pair.follower.run(receive(&store, &transfer)).unwrap();
