@@ -22,11 +22,10 @@ use thalweg_protocol::messages::{
     DescribeUserScramCredentialsRequest, ElectLeadersRequest, FindCoordinatorRequest, GroupId,
     IncrementalAlterConfigsRequest, MetadataRequest, OffsetCommitRequest, OffsetDeleteRequest, TopicName,
 };
-use thalweg_testkit::{Broker, Options};
+use thalweg_testkit::{Broker, LongSteps, Options, assert_short_steps};
 
 use crate::wire::{Client, PATIENCE, Reply, frame};
 
-const STEP_MAX_SECONDS: f64 = 0.05;
 const ANY: i8 = 1;
 const TOPIC: i8 = 2;
 const LITERAL: i8 = 3;
@@ -37,8 +36,8 @@ const POLICY_VIOLATION: i16 = 44;
 
 #[test]
 fn many_rules_and_users_never_hold_the_core() {
-    administer_rules(5000);
-    administer_users(3000);
+    assert_short_steps(|| administer_rules(5000));
+    assert_short_steps(|| administer_users(3000));
 }
 
 #[test]
@@ -86,7 +85,7 @@ fn concurrent_changes_never_combine_into_invalid_settings() {
 
 #[test]
 fn many_topics_never_hold_the_core() {
-    administer_topics(1000);
+    assert_short_steps(|| administer_topics(1000));
 }
 
 #[test]
@@ -180,9 +179,9 @@ fn appends_to_a_brokers_setting_take_effect_while_replicas_are_created() {
 #[test]
 #[ignore = "long form: .ci/full extremes"]
 fn administration_at_the_limits_never_holds_the_core() {
-    administer_rules(100_000);
-    administer_users(100_000);
-    administer_topics(10_000);
+    assert_short_steps(|| administer_rules(100_000));
+    assert_short_steps(|| administer_users(100_000));
+    assert_short_steps(|| administer_topics(10_000));
 }
 
 #[test]
@@ -210,6 +209,10 @@ fn a_topic_is_described_once_under_whatever_names_its_id_is_asked() {
 
 #[test]
 fn an_admin_request_is_paid_for_before_it_is_parsed() {
+    assert_short_steps(send_large_admin_requests);
+}
+
+fn send_large_admin_requests() -> LongSteps {
     let mut node = Node::start();
     let mut compare = |keys: usize| {
         let keys = vec!["[]"; keys].join(",");
@@ -223,10 +226,10 @@ fn an_admin_request_is_paid_for_before_it_is_parsed() {
     assert!(compare(2).contains("compared_password"));
     assert!(compare(100_000).contains("one key for each mechanism"));
     assert!(compare(1_000_000).contains("too large for thalweg.memory.bytes"));
-    node.assert_short_steps();
+    node.long_steps()
 }
 
-fn administer_rules(count: usize) {
+fn administer_rules(count: usize) -> LongSteps {
     let mut node = Node::start();
     node.create_rules(0..count);
     assert_eq!(node.count_rules(), count);
@@ -240,10 +243,10 @@ fn administer_rules(count: usize) {
     assert!(node.client.ask(2, &deletion).filter_results.iter().all(|result| result.matching_acls.len() == 1));
 
     assert_eq!(node.count_rules(), count - 2000);
-    node.assert_short_steps();
+    node.long_steps()
 }
 
-fn administer_users(count: usize) {
+fn administer_users(count: usize) -> LongSteps {
     let mut node = Node::start();
     let user = |number| text(format!("user-{number}"));
     let all = DescribeUserScramCredentialsRequest::default().with_users(None);
@@ -258,10 +261,10 @@ fn administer_users(count: usize) {
     let deletions = (1..count).map(|number| deletion.clone().with_name(user(number)));
     node.client.ask(0, &AlterUserScramCredentialsRequest::default().with_deletions(deletions.collect()));
     assert_eq!(node.client.ask(0, &all).results.len(), 1);
-    node.assert_short_steps();
+    node.long_steps()
 }
 
-fn administer_topics(count: usize) {
+fn administer_topics(count: usize) -> LongSteps {
     let mut node = Node::start();
     let client = &mut node.client;
     // The coordinators must forget each deleted topic.
@@ -298,14 +301,14 @@ fn administer_topics(count: usize) {
     let deletion = DeleteTopicsRequest::default().with_topic_names((0..count).map(topic).collect());
     assert!(client.ask(5, &deletion).responses.iter().all(|result| result.error_code == 0));
     assert_eq!(client.ask(12, &MetadataRequest::default().with_topics(None)).topics.len(), 1);
-    node.assert_short_steps();
+    node.long_steps()
 }
 
 struct Node {
     broker: Broker,
     client: Client,
     /// The long steps of its start.
-    earlier_steps: Vec<String>,
+    earlier_steps: LongSteps,
 }
 
 impl Node {
@@ -316,7 +319,7 @@ impl Node {
             .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .property("super.users", "User:ANONYMOUS");
         let broker = Broker::start(options);
-        Self { client: Client::connect(broker.bootstrap()), earlier_steps: long_steps(&broker), broker }
+        Self { client: Client::connect(broker.bootstrap()), earlier_steps: broker.long_steps(), broker }
     }
 
     fn create_rules(&mut self, numbers: Range<usize>) {
@@ -347,18 +350,12 @@ impl Node {
         self.client.ask(2, &all).resources.iter().map(|resource| resource.acls.len()).sum()
     }
 
-    #[track_caller]
-    fn assert_short_steps(&self) {
-        assert_eq!(long_steps(&self.broker), self.earlier_steps);
+    /// Those since its start.
+    fn long_steps(&self) -> LongSteps {
+        let mut steps = self.broker.long_steps();
+        steps.retain(|task, seconds| self.earlier_steps.get(task) != Some(seconds));
+        steps
     }
-}
-
-/// The series of the tasks that have taken too much CPU time in one step.
-fn long_steps(broker: &Broker) -> Vec<String> {
-    let (_, page) = broker.admin_get("/metrics").unwrap();
-    let stalls = page.lines().filter_map(|line| line.strip_prefix("thalweg_core_longest_stall_seconds"));
-    let is_long = |stall: &&str| stall.rsplit(' ').next().unwrap().parse::<f64>().unwrap() > STEP_MAX_SECONDS;
-    stalls.filter(is_long).map(str::to_owned).collect()
 }
 
 fn ask_for_much<R: thalweg_protocol::Request>(client: &mut Client, version: i16, request: &R) -> R::Response {

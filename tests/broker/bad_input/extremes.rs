@@ -3,8 +3,6 @@
 //!
 //! `THALWEG_TEST_APIS=Fetch,ListOffsets` selects APIs.
 
-use std::time::Duration;
-
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -23,7 +21,6 @@ use crate::every_api::{World, body, flexible, request};
 use crate::fields::{self, Worlds};
 use crate::wire::{CORRELATION, Client, PATIENCE, Reply, frame, header, request_frame};
 
-const STEP_MAX: Duration = Duration::from_millis(50);
 const WIDE_TOPIC: &str = "wide";
 const WIDE_PARTITIONS: i32 = 500;
 
@@ -271,11 +268,8 @@ impl Node {
     }
 
     fn long_steps(&self) -> Option<String> {
-        let (_, page) = self.broker.admin_get("/metrics").unwrap();
-        let stalls = page.lines().filter_map(|line| line.strip_prefix("thalweg_core_longest_stall_seconds"));
-        let is_long = |stall: &&str| stall.rsplit(' ').next().unwrap().parse::<f64>().unwrap() > STEP_MAX.as_secs_f64();
-        let long: Vec<&str> = stalls.filter(is_long).collect();
-        (!long.is_empty()).then(|| format!("steps of {}", long.join(", ")))
+        let long = self.broker.long_steps();
+        (!long.is_empty()).then(|| format!("steps of {long:?}"))
     }
 }
 

@@ -6,7 +6,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_protocol::messages::ListOffsetsRequest;
 use thalweg_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use thalweg_protocol::records::{BatchBuilder, BatchHeader, Compression, batches, compute_crc};
-use thalweg_testkit::{Broker, Options, eventually, operate};
+use thalweg_testkit::{Broker, LongSteps, Options, assert_short_steps, eventually, operate};
 
 use crate::records::{self, NOW};
 use crate::wire::Client;
@@ -15,7 +15,6 @@ const HUGE_BYTES: usize = 64 << 20;
 const SMALL_RECORDS: i64 = 300_000;
 /// The process holds no huge record even once. Its caches and its copies of compressed batches count too.
 const GROWTH_MAX_BYTES: u64 = HUGE_BYTES as u64;
-const STEP_MAX: Duration = Duration::from_millis(50);
 const PATIENCE: Duration = Duration::from_secs(120);
 const LATER: TimestampMs = TimestampMs(NOW.0 + 1);
 
@@ -44,13 +43,6 @@ fn peak_bytes(broker: &Broker) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", broker.pid())).unwrap();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     peak.trim_end_matches("kB").trim().parse::<u64>().unwrap() << 10
-}
-
-fn longest_step(broker: &Broker) -> Duration {
-    let (_, page) = broker.admin_get("/metrics").unwrap();
-    let stalls = page.lines().filter(|line| line.starts_with("thalweg_core_longest_stall_seconds"));
-    let seconds = stalls.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap());
-    seconds.map(Duration::from_secs_f64).max().unwrap_or_default()
 }
 
 fn produce(client: &mut Client, topic: &str, batch: Vec<u8>) {
@@ -90,7 +82,7 @@ fn store_and_compact(broker: &Broker, topic: &str, batch: Vec<u8>, kept: i32) {
     assert_eq!(offset_at(&mut client, topic, LATER), last_offset, "{topic} after compaction");
 }
 
-fn check(codec: Compression) {
+fn check(codec: Compression) -> LongSteps {
     let settings = [
         "log.cleaner.backoff.ms=100",
         "log.cleaner.min.cleanable.ratio=0.01",
@@ -104,27 +96,27 @@ fn check(codec: Compression) {
 
     let growth_bytes = peak_bytes(&broker) - before_bytes;
     assert!(growth_bytes <= GROWTH_MAX_BYTES, "the process has grown by {} MiB", growth_bytes >> 20);
-    assert!(longest_step(&broker) <= STEP_MAX, "{:?}", longest_step(&broker));
+    broker.long_steps()
 }
 
 #[test]
 fn gzip_batches_take_bounded_memory_and_short_steps() {
-    check(Compression::Gzip);
+    assert_short_steps(|| check(Compression::Gzip));
 }
 
 #[test]
 fn snappy_batches_take_bounded_memory_and_short_steps() {
-    check(Compression::Snappy);
+    assert_short_steps(|| check(Compression::Snappy));
 }
 
 #[test]
 fn lz4_batches_take_bounded_memory_and_short_steps() {
-    check(Compression::Lz4);
+    assert_short_steps(|| check(Compression::Lz4));
 }
 
 #[test]
 fn zstd_batches_take_bounded_memory_and_short_steps() {
-    check(Compression::Zstd);
+    assert_short_steps(|| check(Compression::Zstd));
 }
 
 /// A zstd frame with a window of 128 MiB. It has one record, whose value is [`HUGE_BYTES`] zeros.
