@@ -296,3 +296,42 @@ fn a_topic_that_was_compacted_under_an_earlier_policy_gets_its_keys_back() {
     west.run("link follow east --force");
     becomes(["ann", "bob"].map(String::from).to_vec(), || west.read("table", 0));
 }
+
+#[test]
+fn a_mirror_that_lacks_compacted_keys_knows_that_after_a_restart_without_its_source() {
+    let (mut source, east) = one_with(with_rules().property("log.cleaner.backoff.ms", 100));
+    let (mut standby, west) = one();
+    east.run("acl grant ANONYMOUS --cluster --operation all");
+    east.run("acl deny ANONYMOUS --cluster --operation cluster-action");
+    east.run("topic create state -c cleanup.policy=compact -c segment.ms=100 -c min.cleanable.dirty.ratio=0");
+    let producer = east.producer(&[]);
+    let write = |key: &str, size_bytes: usize| {
+        let value = vec![b'x'; size_bytes];
+        block_on(producer.send(FutureRecord::to("state").key(key).payload(&value), PATIENCE)).unwrap();
+    };
+    write("first", 1);
+    west.mirror(&east);
+    west.await_equal(&east, "state", 0);
+
+    // The only record of `moved` lies after more than the slow link can copy.
+    west.run("link alter east --bandwidth 10KB");
+    standby.stop();
+    write("moved", 1);
+    for number in 0..30 {
+        write(&number.to_string(), 500_000);
+    }
+    write("moved", 1);
+    becomes(false, || {
+        write("busy", 1);
+        let batches = east.batches("state", 0).unwrap();
+        batches.iter().any(|batch| BatchHeader::parse(batch).unwrap().base_offset.0 == 1)
+    });
+    standby.restart();
+    becomes(true, || west.bounds("state", 0).is_some_and(|(_, end)| end > 2));
+
+    source.kill9();
+    standby.stop();
+    standby.restart();
+    west.refuses("link failover east", "the copy of partition 0 has");
+    becomes(true, || west.try_run("link failover east").unwrap_err().contains("partition 0 has not finished"));
+}

@@ -20,6 +20,7 @@ use uuid::Uuid;
 use super::backlog::{Backlog, age_of_record};
 use super::cursor::Cursor;
 use super::gaps;
+use super::lacking_keys::{self, Recorded};
 use super::lag::Gain;
 use super::trim::{Emptying, empty};
 use super::{Copier, Replica};
@@ -247,6 +248,11 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
     check_epoch(copier, replica, route, &position).await?;
     let is_first = replica.status.borrow().confirmed_epoch.is_none();
+    let recorded = Recorded::of(site, replica)?;
+    if is_first {
+        let mut status = replica.status.borrow_mut();
+        status.whole_from = status.whole_from.max(recorded.whole_from);
+    }
     let age = age_of_record(position.last.map(|last| last.max_timestamp.0), site.date_ms());
     if age != Duration::MAX {
         replica.lag.borrow_mut().note_last_record(age, site.now());
@@ -266,7 +272,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         gain: RefCell::default(),
         source_start: Cell::default(),
         tombstone_retention,
-        has_unknown_past: Cell::new(is_compacted && position.end.offset > 0 && is_first),
+        has_unknown_past: Cell::new(is_compacted && is_first && recorded.may_lack_keys_at(position.end.offset)),
         state: RefCell::new(State::Fetching),
         drained: Notify::new(),
     }));
@@ -297,6 +303,9 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
 
             let may_yield = stream.gain.borrow().is_gaining;
             let whole_from = replica.status.borrow().whole_from;
+            if is_compacted && end.offset < whole_from {
+                lacking_keys::record(site, replica, fill_to, whole_from).await?;
+            }
             let append = Append { at: end.offset, batches, fill_to, log_start: start, may_yield, whole_from };
             let Done::Appended(after) = replica.order(site, Order::Append(append)).await? else {
                 return Err(Error::unexpected_reply());

@@ -8,6 +8,7 @@ mod cursor;
 mod fetcher;
 mod follow;
 mod gaps;
+mod lacking_keys;
 mod lag;
 mod scan;
 mod trim;

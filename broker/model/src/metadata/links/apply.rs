@@ -74,6 +74,9 @@ impl ClusterImage {
             LinkChange::Recopy { id, partition, end } => {
                 self.change_mirrored(id, partition, |_, partition| partition.recopy_end = Some(end))
             }
+            LinkChange::LackKeys { id, partition, end } => self.change_mirrored(id, partition, |_, partition| {
+                partition.whole_from = partition.whole_from.max(Some(end));
+            }),
             LinkChange::GiveUp { id, partition, epochs } => self.change_mirrored(id, partition, |_, partition| {
                 partition.given_up_epochs.get_or_insert(epochs);
             }),

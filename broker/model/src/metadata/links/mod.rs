@@ -168,15 +168,20 @@ pub struct MirrorPartition {
     /// The source's end when the link last emptied the partition to copy it again. Needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recopy_end: Option<i64>,
+    /// A copy that ends before this offset may lack keys, because the source has compacted ahead of it. The link raises
+    /// it before such a copy reaches it. Needs cluster level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whole_from: Option<i64>,
     /// The leader epochs of the first and the last record that its return removes. Needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub given_up_epochs: Option<(i32, i32)>,
 }
 
 impl MirrorPartition {
-    /// Whether a copy up to `end` lacks records that its source had when the copy began.
+    /// Whether a copy up to `end` lacks records that its source had when the copy began, or keys that the source has
+    /// compacted ahead of it.
     pub fn is_unfinished_at(&self, end: i64) -> bool {
-        end < self.recopy_end.unwrap_or(0).max(self.may_skip_to)
+        end < self.may_skip_to || Some(end) < self.recopy_end.max(self.whole_from)
     }
 }
 
@@ -331,6 +336,12 @@ pub enum LinkChange {
     },
     /// The link is about to empty a partition, whose source ends at `end`. Needs cluster level 7.
     Recopy {
+        id: Uuid,
+        partition: i32,
+        end: i64,
+    },
+    /// Raises a partition's [`MirrorPartition::whole_from`] to `end`. Needs cluster level 7.
+    LackKeys {
         id: Uuid,
         partition: i32,
         end: i64,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use thalweg_messages::link::{Cut, MirrorCut, Stage};
+use thalweg_messages::link::{Cut, MirrorCut, PartitionStatus, Stage};
 use thalweg_messages::loss::{Loss, LossKind};
 use thalweg_model::selection::Selection;
 use thalweg_service::cut::Cover;
@@ -44,10 +44,13 @@ pub(in crate::operate) fn of_doubtful_cut(seen: &Seen<'_>, cover: Option<Cover<'
 /// source has compacted ahead of it.
 pub(in crate::operate) fn of_first_copy(seen: &Seen<'_>) -> Option<Loss> {
     let mut partitions = seen.mirror.partitions.iter().zip(&seen.status.partitions);
-    let (_, status) = partitions
-        .find(|(known, status)| status.end.is_some_and(|end| end.offset < known.may_skip_to.max(status.whole_from)))?;
+    let (_, status) = partitions.find(|(known, status)| {
+        // Below level 7, only the leader knows of the compaction.
+        let whole_from = status.whole_from.max(known.whole_from.unwrap_or(0));
+        status.end.map_or(0, |end| end.offset) < known.may_skip_to.max(whole_from)
+    })?;
 
-    let detail = format!("the copy of partition {} has not finished; {WAYS_OUT}", status.partition);
+    let detail = format!("the copy of partition {} {}; {WAYS_OUT}", status.partition, unfinished_state(status));
     Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))
 }
 
@@ -58,10 +61,14 @@ pub(in crate::operate) fn of_new_copy(seen: &Seen<'_>) -> Option<Loss> {
         known.recopy_end.is_some_and(|recopy_end| status.end.is_none_or(|end| end.offset < recopy_end))
     })?;
 
-    let state = if status.end.is_some() { "has not finished" } else { "has no leader that answers" };
+    let state = unfinished_state(status);
     let detail =
         format!("partition {} was emptied for a new copy, which {state}; --topics leaves it out", status.partition);
     Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))
+}
+
+const fn unfinished_state(status: &PartitionStatus) -> &'static str {
+    if status.end.is_some() { "has not finished" } else { "has no leader that answers" }
 }
 
 /// The mirror was far behind already when the source was last heard, `silent_ms` ago.
