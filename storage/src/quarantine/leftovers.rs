@@ -1,4 +1,4 @@
-//! The directories that deleted topics have left on a drive that was dead at the time.
+//! The directories that deleted or moved replicas have left on a drive that was dead at the time.
 
 use std::path::{Path, PathBuf};
 
@@ -12,6 +12,13 @@ use crate::types::GroupId;
 pub async fn partition_dirs(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<Entry>, StorageError> {
     let entries = names_in(disk, log_dir).await?.into_iter().map(|name| Entry { dir: log_dir.join(name) });
     Ok(entries.filter(|entry| entry.partition().is_some()).collect())
+}
+
+impl Entry {
+    /// Whether the directory has a replica's files. Others may belong to the operator.
+    pub async fn is_replica(&self, disk: &dyn Disk) -> bool {
+        self.topic_id(disk).await.is_some() || self.segments(disk).await.is_ok_and(|bases| !bases.is_empty())
+    }
 }
 
 /// The name to which the caller renames such a directory, while no replica can take it. A start goes on from there.

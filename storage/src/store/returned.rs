@@ -41,8 +41,13 @@ pub async fn put_aside(disk: Rc<dyn Disk>, log_dir: &Path) -> Result<(), Storage
     let cores = find_cores(disk, &[log_dir.to_path_buf()]).await?;
     let present = names_in(disk, &aside).await?;
     let cores_aside: BTreeSet<_> = present.iter().filter_map(|name| core_named(name)).collect();
-    let has_earlier = cores.iter().any(|(core, _)| cores_aside.contains(core));
-    push_down(disk, &aside, has_earlier).await?;
+    let list = owners::path_in(log_dir);
+    let has_list = disk.read_file(&list).await.is_ok();
+
+    // A step that a crash has interrupted has moved each of these, or left it.
+    let repeats_core = cores.iter().any(|(core, _)| cores_aside.contains(core));
+    let repeats_list = has_list && present.iter().any(|name| name == Path::new(owners::FILE_NAME));
+    push_down(disk, &aside, repeats_core || repeats_list).await?;
 
     for (core, from) in cores {
         let to = aside.join(format!("core-{core}"));
@@ -50,8 +55,7 @@ pub async fn put_aside(disk: Rc<dyn Disk>, log_dir: &Path) -> Result<(), Storage
         disk.rename(&from, &to).await.map_err(StorageError::io("rename", &from))?;
         disk.sync_dir(&aside).await.map_err(StorageError::sync(&aside))?;
     }
-    let list = owners::path_in(log_dir);
-    if disk.read_file(&list).await.is_ok() {
+    if has_list {
         disk.create_dir_all(&aside).await.map_err(StorageError::io("create", &aside))?;
         disk.rename(&list, &aside.join(owners::FILE_NAME)).await.map_err(StorageError::io("rename", &list))?;
         disk.sync_dir(&aside).await.map_err(StorageError::sync(&aside))?;

@@ -14,7 +14,6 @@ use thalweg_storage::io::direct_disk;
 use thalweg_storage::quarantine::{self, Entry};
 use thalweg_storage::store::{forget_returned, keep_returned, sought_in, want_returned, with_returned};
 use thalweg_storage::{StorageError, Stride};
-use uuid::Uuid;
 
 use crate::cores::Core;
 
@@ -30,12 +29,12 @@ impl Core {
         }
     }
 
-    /// A topic that was deleted while a drive was dead has left its records there. The quarantine shows them, so that
-    /// an operator can erase them.
+    /// A replica that was deleted or moved while a drive was dead has left its records there. The quarantine shows
+    /// them, so that an operator can erase them.
     pub(crate) async fn run_leftovers(self) {
         for log_dir in self.store.log_dirs() {
             if let Err(error) = self.quarantine_leftovers(log_dir).await {
-                tracing::error!(%error, "cannot move the directory of a deleted topic into the quarantine");
+                tracing::error!(%error, "cannot move the directory of a former replica into the quarantine");
             }
         }
     }
@@ -46,10 +45,8 @@ impl Core {
         let mut stride = Stride::default();
         for found in quarantine::partition_dirs(disk.as_ref(), log_dir).await? {
             stride.advance().await;
-            if !self.is_assigned(&found)
-                && let Some(topic_id) = found.topic_id(disk.as_ref()).await
-                && self.image().topic_by_id(Uuid::from_bytes(topic_id)).is_none()
-            {
+            if !self.is_assigned(&found) && found.is_replica(disk.as_ref()).await {
+                let topic_id = found.topic_id(disk.as_ref()).await;
                 leftovers.insert(found, topic_id);
             }
         }
@@ -68,13 +65,13 @@ impl Core {
         for (leftover, topic_id) in leftovers {
             // A new replica of that name moves the directory itself. This core publishes the metadata, so none can
             // begin between the check and a rename that blocks.
-            if leftover.topic_id(disk.as_ref()).await != Some(topic_id) || self.is_assigned(&leftover) {
+            if leftover.topic_id(disk.as_ref()).await != topic_id || self.is_assigned(&leftover) {
                 continue;
             }
             match std::fs::rename(&leftover.dir, quarantine::leftover_aside(&leftover)) {
                 Ok(()) => quarantine::admit_leftover(disk.as_ref(), &leftover).await?,
                 Err(error) => {
-                    tracing::error!(dir = %leftover.dir.display(), %error, "cannot rename a deleted topic's directory")
+                    tracing::error!(dir = %leftover.dir.display(), %error, "cannot rename a former replica's directory")
                 }
             }
         }

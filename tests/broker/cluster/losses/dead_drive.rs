@@ -120,6 +120,41 @@ fn a_topic_that_was_deleted_while_its_drive_was_dead_appears_in_the_quarantine()
 }
 
 #[test]
+fn a_replica_that_was_moved_while_its_drive_was_dead_appears_in_the_quarantine() {
+    if !thalweg_testkit::have("dead-drive-move", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = thalweg_testkit::scratch_dir();
+    let drive = SmallDisk::mount(dir.path(), SIZE);
+    let mut cluster = Cluster::prepare::<3>(Options::default().cores(1).property("thalweg.balance.enable", false));
+    let second = dir.path().join("data");
+    let both = format!("{},{}", cluster.node(1).data_dir().display(), second.display());
+    cluster.node(1).options_mut().properties.push(("log.dirs".to_owned(), both));
+    cluster.nodes.iter_mut().for_each(Broker::spawn);
+    cluster.await_ready();
+    let bootstrap = cluster.bootstrap();
+    for topic in SHARED {
+        create_topic(&bootstrap, topic, 1, 3);
+        send(&producer(&bootstrap), topic, 0, "secret");
+    }
+    cluster.node(1).stop();
+    let is_on_drive = |topic: &&str| second.join(format!("{topic}-0")).exists();
+    let moved = SHARED.into_iter().find(is_on_drive).unwrap();
+
+    drive.remount("remount,ro");
+    cluster.node(1).restart();
+    assert_eq!(reassign_topic(cluster.node(2), moved, Some(&[2, 3])), 0);
+    await_replicas_of(cluster.node(2), moved, &[2, 3]);
+    cluster.node(1).stop();
+    drive.remount("remount,rw");
+    cluster.node(1).restart();
+
+    thalweg_testkit::await_mention(&bootstrap, "quarantine list", &format!("{moved}-0"));
+    assert!(!is_on_drive(&moved));
+    assert_eq!(read(&bootstrap, moved, 0), ["secret"]);
+}
+
+#[test]
 fn a_drive_that_returns_twice_still_has_its_sole_copies() {
     if !thalweg_testkit::have("dead-drive-twice", SmallDisk::NEEDS) {
         return;
