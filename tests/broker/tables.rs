@@ -10,7 +10,7 @@ use thalweg_testkit::{
 
 use crate::clients::{python_program, run_suite};
 use crate::links::site::{Site, send};
-use crate::links::{numbers, one_with};
+use crate::links::{becomes, numbers, one_with};
 use crate::remote::{await_cut, in_dir};
 use crate::toolchain::PYTHON;
 
@@ -336,6 +336,56 @@ fn a_restore_brings_the_records_from_before_a_tables_beginning() {
     site.run("topic restore orders --backup all");
     site.run("topic alter orders --set thalweg.table.mode=append");
     await_rows(&site, "orders", 10);
+}
+
+#[test]
+fn a_restore_adds_the_records_that_compaction_had_removed_before_a_tables_beginning() {
+    let (store, dir) = (scratch_dir(), scratch_dir());
+    let (_node, site, _) = node_with(in_dir(store.path()).property("log.cleaner.backoff.ms", 100), dir.path());
+    site.run("topic create orders -p 1 -c cleanup.policy=compact -c min.compaction.lag.ms=3600000");
+    site.run("produce orders -K : a:0 b:1 c:2 d:3");
+    await_cut(&site);
+    site.run("backup create all");
+    site.run("produce orders -K : b:4 d:5");
+    site.run("topic alter orders --set min.compaction.lag.ms=0 --set max.compaction.lag.ms=1");
+    becomes(4, || site.read("orders", 0).len());
+    site.run("topic alter orders --set thalweg.table.mode=append");
+    await_rows(&site, "orders", 4);
+
+    site.run("topic delete orders");
+    site.run("topic restore orders --backup all");
+    site.run("topic alter orders --set thalweg.table.mode=append");
+    site.says("table describe orders", "The table added 2 rows");
+    await_rows(&site, "orders", 4);
+}
+
+#[test]
+fn a_second_restore_keeps_only_the_expired_rows_that_its_history_shares() {
+    if !have("tables", &[PYTHON]) {
+        return;
+    }
+    let (store, dir) = (scratch_dir(), scratch_dir());
+    let (_node, site, catalog) = node_with(in_dir(store.path()), dir.path());
+    let restore = |backup: &str| {
+        site.run("topic delete orders");
+        site.run(&format!("topic restore orders --backup {backup}"));
+    };
+    site.run("topic create orders -p 1 -c thalweg.table.mode=append");
+    site.write("orders", &numbers(0..2));
+    await_cut(&site);
+    site.run("backup create early");
+    site.write("orders", &numbers(2..6));
+    await_rows(&site, "orders", 6);
+    site.run("topic trim orders --before 5");
+    site.run("backup create late");
+
+    restore("early");
+    site.write("orders", &numbers(12..19));
+    await_rows(&site, "orders", 9);
+
+    restore("late");
+    assert_eq!(await_rows(&site, "orders", 3).missed_offsets, 3);
+    assert_eq!(values_in(&catalog, "orders"), ["0", "1", "5"]);
 }
 
 #[test]

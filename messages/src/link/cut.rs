@@ -93,6 +93,13 @@ pub struct End {
     pub stable: i64,
 }
 
+impl End {
+    /// The end of a prefix without open transactions.
+    pub const fn at(offset: i64) -> Self {
+        Self { offset, stable: offset }
+    }
+}
+
 /// By group, topic and partition.
 pub type GroupOffsets = BTreeMap<String, BTreeMap<String, BTreeMap<i32, GroupOffset>>>;
 

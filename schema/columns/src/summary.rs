@@ -48,10 +48,11 @@ impl Summary {
         Ok(Self { rows: footer.file_metadata().num_rows().unsigned_abs(), columns })
     }
 
-    /// The highest offset among the rows of all partitions.
-    pub fn last_offset(&self) -> Option<i64> {
-        let [_, upper] = self.columns.iter().find(|column| column.id == OFFSET_ID)?.bounds.as_ref()?;
-        Some(i64::from_le_bytes(upper.as_slice().try_into().ok()?))
+    /// The lowest and the highest offset among the rows of all partitions.
+    pub fn offsets(&self) -> Option<[i64; 2]> {
+        let [lower, upper] = self.columns.iter().find(|column| column.id == OFFSET_ID)?.bounds.as_ref()?;
+        let number = |bound: &[u8]| Some(i64::from_le_bytes(bound.try_into().ok()?));
+        Some([number(lower)?, number(upper)?])
     }
 }
 

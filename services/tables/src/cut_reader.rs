@@ -81,10 +81,15 @@ impl CutReader {
         })
     }
 
+    /// The offset after the last batch or gap that it has returned or passed.
+    pub(crate) const fn position(&self) -> i64 {
+        self.pages.offsets.start
+    }
+
     /// The end of what was returned, if a later reader can continue there.
     pub(crate) fn resting_place(&self) -> Option<End> {
-        let offset = self.pages.offsets.start;
-        (self.from.offset..=self.to.stable).contains(&offset).then_some(End { offset, stable: offset })
+        let offset = self.position();
+        (self.from.offset..=self.to.stable).contains(&offset).then_some(End::at(offset))
     }
 
     /// The number of new offsets whose records compaction has removed, since the last call.

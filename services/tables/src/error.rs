@@ -22,7 +22,7 @@ pub enum Error {
     Partition { partition: i32, offset: i64, reason: String },
     #[error("the schema registry does not answer: {0}")]
     Registry(String),
-    #[error("the keys of this node's tables need more than thalweg.tables.memory.bytes ({0})")]
+    #[error("the keys and offsets of this node's tables need more than thalweg.tables.memory.bytes ({0})")]
     Memory(usize),
     #[error(
         "compaction has removed records that the table had not read, perhaps with tombstones: \

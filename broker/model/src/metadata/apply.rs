@@ -412,6 +412,7 @@ impl ClusterImage {
         self.release_deleted_topic(&name);
         if let Some(topic) = self.topics.get(&name).cloned() {
             self.note_deleted_topic(&topic);
+            self.leave_forks_to_table(&topic);
             self.spaces.remove_partitions(&name, topic.partitions.len());
         }
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {

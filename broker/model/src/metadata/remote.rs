@@ -95,6 +95,9 @@ pub struct Origin {
     /// The id that the topic had in the store. It needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_id: Option<Uuid>,
+    /// The date of its records in the cut. It needs cluster level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_ms: Option<i64>,
     /// A link had brought some of its records. It needs cluster level 7.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_copied_records: bool,

@@ -193,7 +193,14 @@ mod tests {
             id: ID,
             assignments: Vec::new(),
             configs: [("retention.ms".to_owned(), "-1".to_owned())].into(),
-            origin: Origin { seed: SEED, ends: vec![9], epoch: 0, topic_id: None, has_copied_records: false },
+            origin: Origin {
+                seed: SEED,
+                ends: vec![9],
+                epoch: 0,
+                topic_id: None,
+                cut_ms: None,
+                has_copied_records: false,
+            },
         };
         let commands = [
             set_group("earlier"),

@@ -9,9 +9,10 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Bounds, End};
 use thalweg_messages::table::{FIELDS, KEY_FIELD, MODE, TableEvent, TableMode, TableSize, TableState, TableStatus};
+use thalweg_protocol::TimestampMs;
 use uuid::Uuid;
 
-use super::{ClusterImage, Command, ImageRecord, Outcome, Rejection, Topic};
+use super::{ClusterImage, Command, Forks, ImageRecord, Outcome, Rejection, Topic};
 use crate::limits::TABLES_MAX;
 
 /// The time that the nodes get to look at a new table, before their silence is its problem.
@@ -48,6 +49,9 @@ pub struct Table {
     /// By node. The table gets no target while there is one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty", with = "super::json::pairs")]
     pub objections: BTreeMap<i32, Objection>,
+    /// By partition: its [`Table::forks_in`] the topic that was deleted last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_forks: Vec<Forks>,
 }
 
 /// A reason against a table that lies in one node's own settings.
@@ -251,6 +255,14 @@ impl Table {
         topic.id == *topic_id || restored.is_some_and(|id| id == *topic_id || earlier_topic_ids.contains(&id))
     }
 
+    /// The forks of a partition, after those that it had in the topics that restores have replaced.
+    pub fn forks_in(&self, topic: &Topic, partition: usize) -> Forks {
+        let former = self.former_forks.get(partition).cloned().unwrap_or_default();
+        let Some(info) = topic.partitions.get(partition) else { return former };
+        let cut_date = topic.origin.as_ref().and_then(|origin| origin.cut_ms).map(TimestampMs);
+        former.continued_by(&info.forks, cut_date)
+    }
+
     pub fn status(&self, image: &ClusterImage, now_ms: i64) -> TableStatus {
         let progress = &self.progress;
         let is_new = now_ms.abs_diff(progress.held_since_ms) < HEARING_TIME_MS;
@@ -367,6 +379,16 @@ impl ClusterImage {
         Ok(Outcome::Done)
     }
 
+    /// Must precede a topic's deletion. A restore may bring any of its histories back.
+    pub(super) fn leave_forks_to_table(&mut self, topic: &Topic) {
+        let Some(table) = self.tables.named.get_mut(&topic.name).filter(|table| table.is_of(topic)) else { return };
+        let partitions = topic.partitions.len().max(table.former_forks.len());
+        let forks: Vec<Forks> = (0..partitions).map(|partition| table.forks_in(topic, partition)).collect();
+        if !forks.iter().all(Forks::is_empty) {
+            Arc::make_mut(table).former_forks = forks;
+        }
+    }
+
     fn drop_table(&mut self, name: &str) {
         if let Some(table) = self.tables.named.remove(name) {
             self.tables.dropped.insert(table.id, table.location.clone());
@@ -433,6 +455,7 @@ mod tests {
             failure: None,
             has_foreign_schemas: false,
             objections: BTreeMap::new(),
+            former_forks: Vec::new(),
         };
         image.apply(TableChange::Create { table: Box::new(table) }.into()).unwrap();
         image

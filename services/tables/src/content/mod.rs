@@ -14,9 +14,9 @@ use thalweg_columns::Layout;
 
 use crate::folder::parse_path;
 use crate::iceberg::{FileEntry, History, Totals};
-use crate::jobs::{FindRows, NewFile};
+use crate::jobs::{NewFile, ReadOffsets};
 use crate::writer::Attempt;
-use crate::{Result, Site};
+use crate::{Error, Result, Site};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
 pub(crate) struct RowNumber(pub(crate) u64);
@@ -44,6 +44,13 @@ pub(crate) struct Content {
     changes: Changes,
     /// Files that were replaced before a snapshot had them.
     discarded: Vec<String>,
+}
+
+/// A row, and the place of its record.
+pub(crate) struct LiveRow {
+    number: RowNumber,
+    pub(crate) partition: usize,
+    pub(crate) offset: i64,
 }
 
 struct Listed {
@@ -170,23 +177,44 @@ impl Content {
 
     /// Kills the rows from an offset of each partition on, and all rows of further partitions. Returns their number.
     pub(crate) async fn kill_from(&mut self, attempt: &Attempt<impl Site>, from: &[i64], lowest: i64) -> Result<u64> {
-        let may_have = |file: &DataFile| file.listed.entry.summary.last_offset().is_none_or(|last| last >= lowest);
-        let files = self.data.iter().filter(|(_, file)| may_have(file));
-        let files: Vec<_> = files.map(|(first, file)| (*first, file.listed.entry.path.clone())).collect();
-
         let mut killed = 0;
-        for (first, path) in files {
-            let mut found = attempt.read(&path, FindRows { from: from.to_vec() }).await?;
-            let dead = self.dead_positions(first);
-            found.retain(|position| dead.binary_search(position).is_err());
-            killed += found.len() as u64;
-
-            found.into_iter().for_each(|position| self.kill(first.plus(position.into()), attempt.began_ms));
+        for first in self.files_within(&(lowest..i64::MAX)) {
+            for row in self.read_live(attempt, first).await? {
+                if from.get(row.partition).is_none_or(|from| row.offset >= *from) {
+                    self.kill(row.number, attempt.began_ms);
+                    killed += 1;
+                }
+            }
             if self.data.get(&first).is_some_and(|file| file.dead == file.rows()) {
                 self.remove(first);
             }
         }
         Ok(killed)
+    }
+
+    /// The first rows of the data files that may have some of these offsets, in any partition.
+    pub(crate) fn files_within(&self, offsets: &Range<i64>) -> Vec<RowNumber> {
+        let overlaps = |[first, last]: [i64; 2]| first < offsets.end && last >= offsets.start;
+        let files = self.data.iter().filter(|(_, file)| file.listed.entry.summary.offsets().is_none_or(overlaps));
+        files.map(|(first, _)| *first).collect()
+    }
+
+    /// The live rows of the data file that begins with this row.
+    pub(crate) async fn read_live(&mut self, attempt: &Attempt<impl Site>, first: RowNumber) -> Result<Vec<LiveRow>> {
+        let file = self.data.get(&first).expect("the file is present");
+        let offsets = attempt.read(&file.listed.entry.path, ReadOffsets).await?;
+        if offsets.len() as u64 != file.rows() {
+            return Err(Error::unreadable(&file.listed.entry.path)("it has other rows than its manifest says"));
+        }
+
+        let dead = self.dead_positions(first);
+        let mut live = Vec::new();
+        for (position, (partition, offset)) in (0_u32..).zip(offsets) {
+            if dead.binary_search(&position).is_err() {
+                live.push(LiveRow { number: first.plus(position.into()), partition: partition as usize, offset });
+            }
+        }
+        Ok(live)
     }
 
     fn numbers_of(&self, first: RowNumber) -> Range<RowNumber> {

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
@@ -43,14 +44,26 @@ pub(crate) struct Convert {
     pub(crate) verdict: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Piece {
     pub(crate) partition: i32,
     /// Earlier records of the batch are left out.
     pub(crate) from: i64,
+    /// The only offsets that count, in ascending order. `None` stands for all.
+    pub(crate) only: Option<Vec<Range<i64>>>,
     /// An earlier cut had this batch.
     pub(crate) is_repeated: bool,
     pub(crate) size_bytes: usize,
+}
+
+impl Piece {
+    fn has(&self, offset: i64) -> bool {
+        let is_within = |ranges: &Vec<Range<i64>>| {
+            let next = ranges.get(ranges.partition_point(|range| range.end <= offset));
+            next.is_some_and(|range| range.contains(&offset))
+        };
+        offset >= self.from && self.only.as_ref().is_none_or(is_within)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -152,7 +165,7 @@ impl Convert {
         for (position, (piece, (batch, body))) in self.pieces.iter().zip(batches).enumerate() {
             for record in RecordRefs::new(&batch.header, body) {
                 let record = record?;
-                if record.offset.0 < piece.from {
+                if !piece.has(record.offset.0) {
                     continue;
                 }
 

@@ -18,7 +18,7 @@ pub const JOBS: &[Handler] = &[
     Handler::of::<Convert>(),
     Handler::of::<Merge>(),
     Handler::of::<ReadKeys>(),
-    Handler::of::<FindRows>(),
+    Handler::of::<ReadOffsets>(),
     Handler::of::<ReadDeletes>(),
     Handler::of::<WriteDeletes>(),
 ];
@@ -93,24 +93,16 @@ impl Job for ReadKeys {
     }
 }
 
-/// The positions of a data file's rows from an offset of their partition on.
+/// The partition and the offset of each row of a data file.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct FindRows {
-    /// By partition. All rows of further partitions are found.
-    pub(crate) from: Vec<i64>,
-}
+pub(crate) struct ReadOffsets;
 
-impl Job for FindRows {
-    const NAME: &'static str = "tables.find_rows";
-    type Output = Outcome<Vec<u32>>;
+impl Job for ReadOffsets {
+    const NAME: &'static str = "tables.read_offsets";
+    type Output = Outcome<Vec<(i32, i64)>>;
 
     fn run(self, bytes: &[u8], _: &Shelf) -> Self::Output {
-        let is_found = |partition: i32, offset| self.from.get(partition as usize).is_none_or(|from| offset >= *from);
-        let rows = (0..).zip(reason_of(|| read_offsets(&Bytes::copy_from_slice(bytes)))?);
-        Ok(rows
-            .filter(|(_, (partition, offset))| is_found(*partition, *offset))
-            .map(|(position, _)| position)
-            .collect())
+        reason_of(|| read_offsets(&Bytes::copy_from_slice(bytes)))
     }
 }
 

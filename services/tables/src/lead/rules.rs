@@ -44,6 +44,7 @@ pub(super) fn new_table(image: &ClusterImage, topic: &Topic, id: Uuid, url: &str
         obstacle: None,
         failure: None,
         has_foreign_schemas: topic.has_copied_records(),
+        former_forks: Vec::new(),
         objections: image.brokers.keys().map(|node| (*node, Objection::Unheard)).collect(),
     })
 }

@@ -14,6 +14,7 @@ use thalweg_service::cluster::Cluster as _;
 
 use super::Attempt;
 use super::open::OpenTable;
+use super::unread::Missing;
 use crate::cut_reader::{CutReader, Event, Partition};
 use crate::jobs::{Conversion, Convert, Converted, Piece, SCHEMAS_MAX};
 use crate::node::TICK;
@@ -50,6 +51,8 @@ pub(super) struct Ingest<'a, S> {
     reader: Option<CutReader>,
     /// The time that is left to wait for schemas.
     schema_patience: Duration,
+    /// By partition: the only offsets that get rows. `None` stands for all.
+    missing: Option<&'a [Missing]>,
     /// The offsets whose records compaction has removed.
     pub(super) compacted: u64,
 }
@@ -71,8 +74,14 @@ impl<'a, S: Site> Ingest<'a, S> {
             partition: 0,
             reader: None,
             schema_patience: SCHEMA_PATIENCE,
+            missing: None,
             compacted: 0,
         }
+    }
+
+    /// Leaves out the records that have rows. It then always reaches the target.
+    pub(super) fn only(self, missing: &'a [Missing]) -> Self {
+        Self { missing: Some(missing), ..self }
     }
 
     /// Returns whether the table has reached the target. An `upsert` table always does, because the order between its
@@ -91,6 +100,7 @@ impl<'a, S: Site> Ingest<'a, S> {
                 merges_at = self.open.rows.unwritten_deletes() + DEAD_ROWS_PER_MERGE;
             }
             if self.table.mode == TableMode::Append
+                && self.missing.is_none()
                 && attempt.site.now() >= deadline
                 && let Some(end) = self.reader.as_ref().and_then(CutReader::resting_place)
             {
@@ -126,12 +136,24 @@ impl<'a, S: Site> Ingest<'a, S> {
                 empty => empty.insert(CutReader::open(site, partition, *from, bounds.end).await?),
             };
 
+            let position = reader.position();
             let event = reader.next(site).await?;
-            self.compacted += reader.take_compacted();
+            let compacted = reader.take_compacted();
+            self.compacted += compacted;
+            if compacted > 0 && self.table.mode == TableMode::Append {
+                self.open.note_compacted(self.partition, position..reader.position());
+            }
+
             match event {
                 Some(Event::Batch { is_repeated: true, .. }) if self.table.mode == TableMode::Append => {}
                 Some(Event::Batch { bytes, from, is_repeated }) => {
-                    chunk.pieces.push(Piece { partition: partition.index, from, is_repeated, size_bytes: bytes.len() });
+                    let missing = self.missing.and_then(|all| all.get(self.partition));
+                    let only = missing.map(|missing| missing.within(&(from..reader.position())));
+                    if only.as_ref().is_some_and(Vec::is_empty) {
+                        continue;
+                    }
+                    let size_bytes = bytes.len();
+                    chunk.pieces.push(Piece { partition: partition.index, from, only, is_repeated, size_bytes });
                     chunk.bytes.extend_from_slice(&bytes);
                 }
                 Some(Event::Gap(offsets)) => self.open.note_gap(self.attempt, partition.index, offsets),

@@ -9,6 +9,7 @@ mod index;
 mod ingest;
 mod open;
 mod rewind;
+mod unread;
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,6 +1,7 @@
 //! A table in its writer's memory, and the steps of an attempt.
 
 mod follow;
+mod refill;
 mod versions;
 
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use thalweg_service::cluster::Cluster as _;
 use self::versions::later_version;
 use super::Attempt;
 use super::index::KeyIndex;
-use super::rewind::Past;
+use super::unread::Unread;
 use crate::content::Content;
 use crate::{Result, Site};
 
@@ -35,8 +36,7 @@ struct Flags {
     recoveries: u32,
     /// No file is deleted before this date.
     spared_until_ms: i64,
-    #[serde(default)]
-    past: Past,
+    unread: Unread,
 }
 
 pub(super) struct OpenTable {

@@ -1,11 +1,9 @@
 //! Finds the offsets from which a table must read its topic again, because it no longer matches it.
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
 use thalweg_messages::table::TableMode;
 use thalweg_model::metadata::{ForkNumber, Table, TableProgress, TableTarget, Topic};
 
+use super::unread::Unread;
 use crate::{Fetch, Result, Site};
 
 /// An offset for a partition that stays as it is.
@@ -18,47 +16,28 @@ pub(super) struct Rewind {
     pub(super) cause: String,
 }
 
-/// The facts that tell whether a table has the same records as a cut of its topic.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Past {
-    /// The topic has had more than one history.
-    pub(super) has_forked: bool,
-    /// Compaction had removed some records before the table could read them.
-    #[serde(default)]
-    pub(super) has_missed_compacted: bool,
-    /// By partition: the end of the last offsets that were deleted before the table could read them.
-    unread_ends: BTreeMap<i32, i64>,
-}
-
-impl Past {
-    pub(super) fn note_unread(&mut self, partition: i32, end: i64) {
-        if end > 0 {
-            self.unread_ends.insert(partition, end);
-        }
-    }
-
-    /// Whether a restore has brought some of those offsets back.
-    fn has_unread_in(&self, target: &TableTarget) -> bool {
-        let start_of = |partition: i32| Some(target.bounds.get(usize::try_from(partition).ok()?)?.start);
-        self.unread_ends.iter().any(|(partition, end)| start_of(*partition).is_some_and(|start| start < *end))
-    }
-}
-
 /// `None` if the table has only records of the topic's present history.
 pub(super) async fn find(
     site: &impl Site,
     table: &Table,
     target: &TableTarget,
     topic: &Topic,
-    past: &Past,
+    unread: &Unread,
 ) -> Result<Option<Rewind>> {
     let progress = &table.progress;
     let followed = ForkNumber(progress.metadata_version);
     let mut offsets = vec![KEPT; target.bounds.len()];
     let mut cause = None;
-    for (index, ((info, bounds), end)) in topic.partitions.iter().zip(&target.bounds).zip(&progress.ends).enumerate() {
-        let Some(fork) = info.forks.offset_after(followed).filter(|fork| fork.0 < end.offset) else { continue };
-        cause = info.forks.last().map(|last| format!("a {}", last.cause.name()));
+    for (index, (bounds, end)) in target.bounds.iter().zip(&progress.ends).enumerate() {
+        let forks = table.forks_in(topic, index);
+        let Some(fork) = forks.offset_after(followed) else { continue };
+
+        // An `append` table adds such records to its rows. In an `upsert` table, their order matters.
+        let has_regained = table.mode == TableMode::Upsert && !unread.within(index, bounds.start..fork.0).is_empty();
+        if fork.0 >= end.offset && !has_regained {
+            continue;
+        }
+        cause = forks.last().map(|last| format!("a {}", last.cause.name()));
 
         // A transaction that had ended after the fork is now open or aborted.
         let mut offset = fork.0.min(end.stable).min(bounds.end.stable);
@@ -70,13 +49,8 @@ pub(super) async fn find(
         *offsets.get_mut(index).expect("each partition has an offset") = offset;
     }
 
-    // The restore's own fork tells all, unless the table and the restored cut may be of different histories.
-    let is_of_followed = topic.origin.as_ref().is_some_and(|origin| origin.topic_id == Some(progress.topic_id));
-    let is_first_history = topic.partitions.iter().all(|info| info.forks.began_with_first_history());
-    let is_same_history = is_of_followed && is_first_history && !past.has_forked;
-    let is_other_topic = progress.topic_id != topic.id && (!is_same_history || past.has_unread_in(target));
-    let has_lost_records = progress.ends.iter().skip(target.bounds.len()).any(|end| end.offset > 0);
-    if is_other_topic || has_lost_records {
+    let has_lost_partition = progress.ends.iter().skip(target.bounds.len()).any(|end| end.offset > 0);
+    if has_lost_partition {
         cause = Some("a restore".to_owned());
     }
     if table.mode == TableMode::Upsert && has_missed_recopy(progress, target, topic) {
@@ -84,7 +58,7 @@ pub(super) async fn find(
     }
 
     // A lost record may have replaced any earlier row, also one from another partition.
-    if is_other_topic || table.mode == TableMode::Upsert {
+    if table.mode == TableMode::Upsert {
         for (index, (offset, bounds)) in offsets.iter_mut().zip(&target.bounds).enumerate() {
             let stable = progress.ends.get(index).map_or(KEPT, |end| end.stable);
             *offset = (*offset).min(bounds.start).min(stable);

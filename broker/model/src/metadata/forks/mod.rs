@@ -174,10 +174,17 @@ impl Forks {
         self.0.last()
     }
 
-    /// Whether the partition began with a restore of records that no fork had preceded.
-    pub fn began_with_first_history(&self) -> bool {
-        let restore = self.0.first().filter(|first| first.cause == ForkCause::Restore);
-        restore.is_some_and(|restore| u64::from(restore.known_epoch.0.unsigned_abs()) < ELECTIONS_MAX)
+    /// These forks of a deleted topic, and then those of the topic that was restored from its cut of this date.
+    ///
+    /// The restored history shares with the deleted one only the records that no fork has replaced since that cut.
+    pub(super) fn continued_by(mut self, restored: &Self, cut_date: Option<TimestampMs>) -> Self {
+        let since_cut = self.iter().filter(|fork| cut_date.is_none_or(|date| fork.date >= date));
+        let mut shared_end = since_cut.map(|fork| fork.offset).min();
+        for fork in restored.iter() {
+            let offset = shared_end.take().map_or(fork.offset, |end| end.min(fork.offset));
+            self.push(Fork { offset, ..*fork });
+        }
+        self
     }
 
     pub fn last_number(&self) -> ForkNumber {

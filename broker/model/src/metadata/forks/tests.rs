@@ -191,7 +191,14 @@ fn restore(image: &mut ClusterImage, known_epoch: i32, seconds: i64) -> i32 {
         id: ID,
         assignments: vec![vec![1]; 2],
         configs: BTreeMap::new(),
-        origin: Origin { seed: 1, ends: vec![4, 9], epoch: known_epoch, topic_id: None, has_copied_records: false },
+        origin: Origin {
+            seed: 1,
+            ends: vec![4, 9],
+            epoch: known_epoch,
+            topic_id: None,
+            cut_ms: None,
+            has_copied_records: false,
+        },
     };
     let command = image.forking(create.into(), (CLOCK_START_SECONDS + seconds) * 1000);
     for _ in 0..2 {

@@ -98,8 +98,9 @@ impl<S: Site> Lead<S> {
             let id = *ids.entry(topic.name.clone()).or_insert_with(|| site.unique_id());
             match placed {
                 Ok(assignments) => {
-                    let (name, configs, origin) =
-                        (topic.name.clone(), topic.configs.clone(), origin(&site.image(), seed, topic));
+                    let name = topic.name.clone();
+                    let configs = topic.configs.clone();
+                    let origin = origin(&site.image(), seed, point.taken_ms, topic);
                     let create = RemoteCommand::CreateTopic { name, id, assignments, configs, origin };
                     commands.push(site.image().forking(create.into(), site.date_ms()));
                 }
@@ -218,14 +219,17 @@ pub(super) fn placing(topic: &SavedTopic) -> Placing {
     Placing { topic: topic.name.clone(), is_new: true, partitions, replication_factor }
 }
 
-fn origin(image: &ClusterImage, seed: u64, topic: &SavedTopic) -> Origin {
+fn origin(image: &ClusterImage, seed: u64, taken_ms: i64, topic: &SavedTopic) -> Origin {
+    let stale_dates = topic.partitions.iter().filter_map(|partition| partition.stale.as_ref()?.as_of_ms);
+    let has_level = image.level >= ClusterLevel::SAFEGUARDS;
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.epochs).map(|(epoch, _)| *epoch);
     Origin {
         seed,
         ends: topic.partitions.iter().map(|partition| partition.end).collect(),
         epoch: epochs.max().unwrap_or(0),
-        has_copied_records: topic.has_copied_records && image.level >= ClusterLevel::SAFEGUARDS,
-        topic_id: topic.id.filter(|_| image.level >= ClusterLevel::SAFEGUARDS),
+        has_copied_records: topic.has_copied_records && has_level,
+        topic_id: topic.id.filter(|_| has_level),
+        cut_ms: has_level.then(|| stale_dates.fold(taken_ms, i64::min)),
     }
 }
 

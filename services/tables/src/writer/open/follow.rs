@@ -33,11 +33,11 @@ impl OpenTable {
     ) -> Result<bool> {
         let site = &attempt.site;
         if self.progress.ends.is_empty() {
-            self.progress.ends = target.bounds.iter().map(|bounds| at(bounds.start)).collect();
-            for (partition, bounds) in (0..).zip(&target.bounds) {
-                self.flags.past.note_unread(partition, bounds.start);
+            self.progress.ends = target.bounds.iter().map(|bounds| End::at(bounds.start)).collect();
+            for (partition, bounds) in target.bounds.iter().enumerate() {
+                self.flags.unread.note(partition, 0..bounds.start);
             }
-        } else if let Some(rewind) = rewind::find(site, table, target, topic, &self.flags.past).await? {
+        } else if let Some(rewind) = rewind::find(site, table, target, topic, &self.flags.unread).await? {
             self.rewind(attempt, table.mode, &rewind).await?;
             if table.mode == TableMode::Upsert && target.bounds.iter().any(|bounds| bounds.start > 0) {
                 let text = "The topic's first records have expired. A key that had one may now be missing, or have \
@@ -46,16 +46,13 @@ impl OpenTable {
             }
         }
         if self.progress.topic_id != target.topic_id {
-            self.note_doubts(attempt, table, target);
-        }
-        self.flags.past.has_forked |= topic.partitions.iter().any(|info| !info.forks.is_empty());
-        if self.progress.topic_id != target.topic_id {
             let earlier = &mut self.progress.earlier_topic_ids;
             earlier.push(self.progress.topic_id);
             earlier.drain(..earlier.len().saturating_sub(EARLIER_TOPICS_MAX));
         }
         self.progress.ends.resize(target.bounds.len(), End::default());
-        (self.progress.topic_id, self.progress.metadata_version) = (target.topic_id, target.metadata_version);
+        self.progress.topic_id = target.topic_id;
+        self.progress.metadata_version = target.metadata_version;
 
         let mut has_news = false;
         for (partition, (end, bounds)) in (0..).zip(self.progress.ends.iter().zip(&target.bounds)) {
@@ -66,6 +63,12 @@ impl OpenTable {
             }
         }
 
+        let regained = self.regained(table, target, topic);
+        if table.mode == TableMode::Append && regained.iter().any(|offsets| !offsets.is_empty()) {
+            let has_schemas = self.has_schemas(site, table, config).await?;
+            self.refill(attempt, table, target, &regained, has_schemas).await?;
+        }
+
         if has_news {
             let has_schemas = self.has_schemas(site, table, config).await?;
             if table.mode == TableMode::Upsert && self.index.is_none() {
@@ -74,7 +77,6 @@ impl OpenTable {
             let mut ingest = Ingest::new(attempt, table, target, self, has_schemas);
             let is_finished = ingest.run(overdue_ms).await?;
             let compacted = ingest.compacted;
-            self.flags.past.has_missed_compacted |= compacted > 0;
             self.note_compaction(attempt, table, config, compacted)?;
             if !is_finished {
                 return Ok(false);
@@ -84,19 +86,6 @@ impl OpenTable {
         self.flags.was_paused = false;
         (self.progress.as_of_ms, self.progress.held_since_ms) = (Some(target.taken_ms), target.taken_ms);
         Ok(true)
-    }
-
-    /// Names the differences from a restored topic that the table cannot mend without giving rows up.
-    fn note_doubts(&mut self, attempt: &Attempt<impl Site>, table: &Table, target: &TableTarget) {
-        let remedy = "A new table would have exactly the topic's records.";
-        if self.flags.past.has_forked && target.bounds.iter().any(|bounds| bounds.start > 0) {
-            let doubt = "The rows from before the restored topic's start stay, and may be of another history.";
-            self.note(attempt, format!("{doubt} {remedy}"));
-        }
-        if self.flags.past.has_missed_compacted && table.mode == TableMode::Append {
-            let doubt = "The table may lack restored records that compaction had removed before it could read them.";
-            self.note(attempt, format!("{doubt} {remedy}"));
-        }
     }
 
     /// Whether values are decoded. A list of fields has no use for their bytes.
@@ -181,7 +170,7 @@ impl OpenTable {
         self.progress.held_since_ms = attempt.began_ms;
         self.progress.ends.resize(offsets.len(), End::default());
         for (end, offset) in self.progress.ends.iter_mut().zip(offsets).filter(|(_, offset)| **offset != KEPT) {
-            *end = at(*offset);
+            *end = End::at(*offset);
         }
         let partitions = offsets.iter().filter(|offset| **offset != KEPT).count();
         let mut text =
@@ -194,9 +183,14 @@ impl OpenTable {
         Ok(())
     }
 
+    /// Compaction has removed some of these records before the table could read them.
+    pub(in crate::writer) fn note_compacted(&mut self, partition: usize, offsets: Range<i64>) {
+        self.flags.unread.note(partition, offsets);
+    }
+
     /// The offsets before the table's end were only being read again.
     pub(in crate::writer) fn note_gap(&mut self, attempt: &Attempt<impl Site>, partition: i32, offsets: Range<i64>) {
-        self.flags.past.note_unread(partition, offsets.end);
+        self.flags.unread.note(partition as usize, offsets.clone());
         let end = self.progress.ends.get(partition as usize).copied().unwrap_or_default();
         let is_beginning = self.progress.files.is_none() && offsets.start == end.offset;
         if offsets.is_empty() || is_beginning {
@@ -228,9 +222,4 @@ impl OpenTable {
         }
         index.pay()
     }
-}
-
-/// The end of a table that has every committed record before an offset, and none after it.
-const fn at(offset: i64) -> End {
-    End { offset, stable: offset }
 }
