@@ -93,6 +93,20 @@ def test_each_acknowledged_record_is_stored_once_and_is_delivered():
     assert not traffic.delivered - stored.keys()
 
 
+def test_an_instance_leaves_a_frozen_leader_for_its_successor():
+    with three("127.0.5", {}) as (first, second, _):
+        topic = second.api.new_topic_on(1, 2, 3)
+        instance = Instance(second.api, unique(), "one")
+        ok(instance.create({"auto.offset.reset": "earliest", "auto.commit.enable": "false"}))
+        instance.tell("assignments", partitions=place(topic))
+        assert instance.values(1) == ["old"]
+
+        first.process.send_signal(signal.SIGSTOP)
+        eventually(lambda: second.api.produce(topic, {"value": "new"}).ok)
+        assert instance.values(1) == ["new"]
+        first.process.send_signal(signal.SIGCONT)
+
+
 def test_a_frozen_node_gives_up_an_instance_that_was_created_again():
     with three("127.0.5", {}) as (first, second, _):
         original = Instance(first.api, unique(), "one")

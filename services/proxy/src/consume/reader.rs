@@ -216,6 +216,7 @@ impl Reader {
 
     /// Finds the missing leaders and offsets. A failure that can pass is only noted.
     pub(super) async fn route(&mut self) -> Result<()> {
+        self.routing.note_successors(&self.means.access.image());
         match self.routing.run(&self.means.access.client(), &mut self.fetchers).await {
             Ok(()) => Ok(()),
             Err(error) => self.note(error),

@@ -111,6 +111,21 @@ impl Routing {
         self.last_run = None;
     }
 
+    /// Checks all leaders soon, if this node knows of a successor of one. A frozen leader never says so itself.
+    pub(super) fn note_successors(&mut self, image: &ClusterImage) {
+        if self.last_check.is_none_or(|at| at.elapsed() < PAUSE) {
+            return;
+        }
+
+        let has_successor = |(topic_partition, cursor): (&ConsumedPartition, &Cursor)| {
+            let present = topic_partition.find_in(image).and_then(|info| info.leadership.leader().node);
+            present.zip(cursor.leader).is_some_and(|(present, asked)| present.0 != asked)
+        };
+        if self.all().any(has_successor) {
+            self.last_check = None;
+        }
+    }
+
     /// A leader that gains a partition loses its fetcher, whose fetch lacks it.
     pub(super) async fn run(&mut self, client: &Client, fetchers: &mut BTreeMap<i32, LeaderFetcher>) -> Result<()> {
         let checks_all = !self.ids.is_empty() && self.last_check.is_none_or(|at| at.elapsed() >= LEADER_CHECK_INTERVAL);
