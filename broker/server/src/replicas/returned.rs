@@ -93,7 +93,8 @@ impl Core {
         while !dirs.is_empty() {
             thalweg_reactor::sleep(LOOK_INTERVAL).await;
             // A recovery may have given up records that only a returned write-ahead log has.
-            if self.image().last_incarnation() > Incarnation::ZERO {
+            let image = self.image();
+            if image.last_incarnation() > Incarnation::ZERO || image.generation.number > 0 {
                 keep_returned(direct_disk(), &dirs).await?;
             }
             let lost = self.lost_here();
