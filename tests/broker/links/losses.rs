@@ -228,14 +228,42 @@ fn a_grant_waits_for_the_members_of_a_redpanda_role_that_it_must_not_reach() {
 
 #[test]
 fn a_compacted_mirror_that_has_missed_a_tombstone_is_copied_again() {
+    miss_a_tombstone("compact");
+}
+
+#[test]
+fn a_mirror_that_has_missed_a_tombstone_is_copied_again_although_its_source_no_longer_compacts() {
+    miss_a_tombstone("delete");
+}
+
+#[test]
+fn a_failover_without_cuts_needs_consent_if_a_restart_has_lost_the_lag() {
+    let ((mut source, east), (mut standby, west)) = (one_with(with_rules()), one());
+    east.run("acl grant ANONYMOUS --cluster --operation all");
+    east.run("acl deny ANONYMOUS --cluster --operation cluster-action");
+    east.run("topic create orders");
+    west.mirror(&east);
+    east.write("orders", &numbers(0..5));
+    west.await_equal(&east, "orders", 0);
+
+    source.kill9();
+    standby.stop();
+    standby.restart();
+    west.refuses("link failover east", "the lag of partition 0 is unknown");
+    west.run("link failover east --force");
+}
+
+/// The topic has `policy` while the standby copies it. It is compacted while the standby is away.
+fn miss_a_tombstone(policy: &str) {
     let ((_east, east), (mut node, west)) = (one_with(options().settings(&["log.cleaner.backoff.ms=100"])), one());
     let eager = "-c delete.retention.ms=100 -c segment.ms=100 -c min.cleanable.dirty.ratio=0";
-    east.run(&format!("topic create table -c cleanup.policy=compact {eager}"));
+    east.run(&format!("topic create table -c cleanup.policy={policy} {eager}"));
     east.write("table", &["erased", "kept"].map(String::from));
     west.mirror(&east);
     becomes(2, || west.read("table", 0).len());
 
     node.stop();
+    east.run("topic alter table --set cleanup.policy=compact");
     let tombstone = FutureRecord::<str, str>::to("table").partition(0).key("erased");
     block_on(east.producer(&[]).send(tombstone, PATIENCE)).unwrap();
     becomes(false, || {
@@ -245,6 +273,7 @@ fn a_compacted_mirror_that_has_missed_a_tombstone_is_copied_again() {
         batches.is_empty() || headers.any(|header| header.base_offset.0 == 2 && header.records_count > 0)
     });
 
+    east.run(&format!("topic alter table --set cleanup.policy={policy}"));
     node.restart();
     becomes(Some("kept".to_owned()), || west.read("table", 0).first().cloned());
 }

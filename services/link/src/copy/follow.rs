@@ -37,7 +37,11 @@ pub(super) struct Route {
     pub(super) skipping: Skipping,
     /// The mirror was a writable topic before.
     pub(super) has_returned: bool,
+    /// The copied value of [`TOMBSTONE_SETTING`]. A change makes another route, whose stream asks the source again.
+    pub(super) tombstone_setting: Option<String>,
 }
+
+pub(super) const TOMBSTONE_SETTING: &str = "delete.retention.ms";
 
 /// The records that a copy may do without, if its source has deleted them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -189,6 +193,13 @@ impl Stream {
 
         let batches = cursor.take(asked, &fetched.records)?;
         self.source_start.set(self.source_start.get().max(fetched.log_start));
+        if !batches.is_empty()
+            && self.is_first_gap(&batches, before.max(end_before).max(fetched.log_start)..cursor.end())
+        {
+            *cursor = unmoved;
+            self.replica.has_gaps.set(true);
+            return Err(Error::Moved);
+        }
         if !batches.is_empty() && self.may_lack_tombstones(&batches, before.max(end_before)..cursor.end(), now) {
             let gap_end = cursor.end();
             *cursor = unmoved;
@@ -216,6 +227,11 @@ impl Stream {
 
         self.queue.borrow_mut().extend(batches);
         Ok(State::Fetching)
+    }
+
+    /// Whether the source turns out to be compacted. The policy may have changed in either direction since.
+    fn is_first_gap(&self, batches: &[Bytes], offsets: Range<i64>) -> bool {
+        self.tombstone_retention.is_none() && !self.route.skipping.is_purged() && gaps::lack_records(batches, offsets)
     }
 
     fn may_lack_tombstones(&self, batches: &[Bytes], offsets: Range<i64>, now: Instant) -> bool {
@@ -257,7 +273,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     if age != Duration::MAX {
         replica.lag.borrow_mut().note_last_record(age, site.now());
     }
-    let is_compacted = position.is_compacted;
+    let is_compacted = position.is_compacted || replica.has_gaps.get() || position.end.offset < recorded.whole_from;
     if is_compacted {
         replica.backlog.set(Some(backlog_of(site, replica, &position, route)));
     }
@@ -421,12 +437,11 @@ fn check_recopy(level: ClusterLevel, is_replaceable: bool, gap: Range<i64>) -> R
 
 /// The source may have changed the setting while the link was away, so the lower of its and the copied one counts.
 async fn tombstone_retention<S: Site>(copier: &Copier<S>, replica: &Replica) -> Result<Duration> {
-    const KEY: &str = "delete.retention.ms";
     let site = &copier.run.site;
     let name = copier.run.link.source_name(&replica.topic);
     let told = match copier.run.source.settings(Resource::Topic, &[name]).await?.remove(name) {
         Some(Err(error @ SettingsError::Unavailable(_))) => return Err(Error::Unavailable(error.to_string())),
-        answer => answer.and_then(|settings| settings.ok()?.get(KEY)?.value.parse().ok()),
+        answer => answer.and_then(|settings| settings.ok()?.get(TOMBSTONE_SETTING)?.value.parse().ok()),
     };
 
     let copied = || {

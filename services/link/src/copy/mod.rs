@@ -69,6 +69,8 @@ struct Replica {
     lag: RefCell<Lag>,
     /// `None` until the partition is copied as a compacted one.
     backlog: Cell<Option<Backlog>>,
+    /// The source has skipped offsets. It is then copied as a compacted one, whatever the present policy says.
+    has_gaps: Cell<bool>,
     /// The log start in the metadata, if cuts decide it.
     settled_start: Cell<i64>,
     /// Raised when the task may have something to append.
@@ -169,15 +171,13 @@ impl<S: Site> Copier<S> {
 
     fn assign_jobs(self: &Rc<Self>, image: &ClusterImage) {
         for Led { replica, job } in self.led.borrow_mut().values_mut() {
-            let mirror = image.topic_by_id(replica.topic_id).and_then(|topic| topic.mirror.as_ref());
-            let Some((mirror, known)) = mirror.and_then(|it| Some((it, it.partitions.get(replica.index as usize)?)))
-            else {
-                continue;
-            };
+            let Some(topic) = image.topic_by_id(replica.topic_id) else { continue };
+            let Some(mirror) = &topic.mirror else { continue };
+            let Some(known) = mirror.partitions.get(replica.index as usize) else { continue };
             if replica.settled_start.replace(known.settled_start) != known.settled_start {
                 replica.news.notify_one();
             }
-            let due = self.job(replica, mirror, known);
+            let due = self.job(replica, mirror, known, mirror.settings.as_ref().unwrap_or(&topic.configs));
             if job.as_ref().is_none_or(|(job, _)| *job != due) {
                 replica.begin(&due);
                 let work = Rc::clone(self).work(Rc::clone(replica), due.clone());
@@ -186,7 +186,14 @@ impl<S: Site> Copier<S> {
         }
     }
 
-    fn job(&self, replica: &Replica, mirror: &Mirror, known: &MirrorPartition) -> Job {
+    /// `settings` are those of the source, as far as the link has copied them.
+    fn job(
+        &self,
+        replica: &Replica,
+        mirror: &Mirror,
+        known: &MirrorPartition,
+        settings: &BTreeMap<String, String>,
+    ) -> Job {
         match mirror.stage {
             Stage::Returning | Stage::Cutting => {
                 let starts_over = known.starts_over && mirror.stage == Stage::Returning;
@@ -219,6 +226,7 @@ impl<S: Site> Copier<S> {
                     topic_id: topic.id,
                     skipping,
                     has_returned: mirror.has_returned,
+                    tombstone_setting: settings.get(follow::TOMBSTONE_SETTING).cloned(),
                 })
             }
             // A partition that only the old site had stays empty after a failback.
@@ -355,6 +363,7 @@ impl Replica {
             status: RefCell::new(PartitionStatus { partition: index, ..PartitionStatus::default() }),
             lag: RefCell::new(Lag::new(now)),
             backlog: Cell::default(),
+            has_gaps: Cell::new(false),
             settled_start: Cell::default(),
             news: Notify::new(),
         }

@@ -41,11 +41,12 @@ pub(super) async fn observe(
     selection: Option<&Selection>,
 ) -> View {
     let is_accepted = request.is_forced || request.accept.accepts(LossKind::StalePartitions);
-    let waits = link.has_cuts && !is_accepted && !request.is_dry;
+    let waits = !is_accepted && !request.is_dry;
     let is_silent = |seen: Seen<'_>| {
-        is_unswitched(&seen)
-            && selection.is_none_or(|selection| selection.has(&seen.status.name))
-            && seen.status.partitions.iter().any(|partition| partition.end.is_none())
+        let lacks_leader = seen.status.partitions.iter().any(|partition| partition.end.is_none());
+        let lacks_lag = !link.has_cuts && cuts::of_unknown_lag(&seen).is_some();
+        let is_selected = selection.is_none_or(|selection| selection.has(&seen.status.name));
+        is_unswitched(&seen) && is_selected && (lacks_leader || lacks_lag)
     };
 
     let deadline = site.now() + SWITCH_PATIENCE;
@@ -110,7 +111,7 @@ pub(super) async fn fail_over(
             if link.has_cuts {
                 findings.forcible.extend(cuts::of_doubtful_cut(seen, cover));
             } else {
-                findings.forcible.extend(cuts::of_first_copy(seen));
+                findings.forcible.extend(cuts::of_first_copy(seen).or_else(|| cuts::of_unknown_lag(seen)));
             }
             findings.others.extend(cuts::of_new_copy(seen));
             findings.others.extend(cut.and_then(|cut| cuts::of_earlier_promotion(view, seen, cut)));
