@@ -260,11 +260,12 @@ impl State {
         self.commits.overtaken.extend(overtaken.filter(|(topic_partition, _)| self.reader.has(topic_partition)));
         self.note_stored(changed);
 
-        let commit_at = |(topic_partition, position): (&ConsumedPartition, &Position)| Commit {
-            replaces: Some(stored.get(topic_partition).map_or(NO_OFFSET, |stored| stored.offset)),
-            ..self.commit_at(topic_partition, *position)
-        };
-        participant.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
+        let mut commits = Vec::new();
+        for (topic_partition, position) in &positions {
+            let replaced = stored.get(topic_partition).map_or(NO_OFFSET, |stored| stored.offset);
+            commits.push(Commit { replaces: Some(replaced), ..self.commit_at(topic_partition, *position) });
+        }
+        participant.commit(&commits).await?;
         self.note_stored(positions);
         Ok(())
     }
