@@ -25,7 +25,7 @@ use thalweg_testkit::{Broker, Cluster, Options, eventually};
 
 use self::site::Site;
 
-const PATIENCE: Duration = Duration::from_secs(90);
+pub const PATIENCE: Duration = Duration::from_secs(90);
 
 pub fn options() -> Options {
     Options::default().settings(&[

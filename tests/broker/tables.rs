@@ -3,14 +3,15 @@
 use std::path::Path;
 use std::process::Command;
 
+use rdkafka::producer::Producer as _;
 use thalweg_messages::table::{TableList, TableState, TableStatus};
 use thalweg_testkit::{
     Broker, Cluster, ObjectStore, Options, Program, Server, eventually, free_ports, get, have, scratch_dir,
 };
 
 use crate::clients::{python_program, run_suite};
-use crate::links::site::{Site, send};
-use crate::links::{becomes, numbers, one_with};
+use crate::links::site::{Site, send, transact};
+use crate::links::{PATIENCE, becomes, numbers, one_with};
 use crate::remote::{await_cut, in_dir};
 use crate::toolchain::PYTHON;
 
@@ -386,6 +387,39 @@ fn a_second_restore_keeps_only_the_expired_rows_that_its_history_shares() {
     restore("late");
     assert_eq!(await_rows(&site, "orders", 3).missed_offsets, 3);
     assert_eq!(values_in(&catalog, "orders"), ["0", "1", "5"]);
+}
+
+#[test]
+fn transactions_that_were_open_in_a_backup_follow_each_restore() {
+    let (store, dir) = (scratch_dir(), scratch_dir());
+    let (_node, site, _) = node_with(in_dir(store.path()), dir.path());
+    let modes = ["append", "upsert"];
+    let restore = |backup: &str, rows: u64| {
+        for topic in modes {
+            site.run(&format!("topic delete {topic}"));
+            site.run(&format!("topic restore {topic} --backup {backup}"));
+            await_rows(&site, topic, rows);
+        }
+    };
+    for mode in modes {
+        site.run(&format!("topic create {mode} -p 1 -c thalweg.table.mode={mode}"));
+        site.write(mode, &numbers(0..1));
+    }
+
+    let producers = ["one", "two", "three"].map(|id| (id, site.transactional(id)));
+    for (id, producer) in &producers {
+        transact(producer, &modes, id, None).unwrap();
+    }
+    await_cut(&site);
+    site.run("backup create open");
+    for (_, producer) in &producers {
+        producer.commit_transaction(PATIENCE).unwrap();
+    }
+    modes.into_iter().for_each(|topic| _ = await_rows(&site, topic, 4));
+    site.run("backup create committed");
+
+    restore("open", 1);
+    restore("committed", 4);
 }
 
 #[test]

@@ -120,6 +120,9 @@ pub(crate) struct SavedPartition {
     /// The producer id and the first offset of each transaction that is open at the end.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) open: Vec<(i64, i64)>,
+    /// In a seed: the end before the markers that abort those transactions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cut_end: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stale: Option<Stale>,
     /// They follow the JSON, in binary.
@@ -286,6 +289,7 @@ mod tests {
             end: 9,
             epochs: vec![(2, 1)],
             open: vec![(7, 3)],
+            cut_end: None,
             stale: None,
             segments: vec![segment].into(),
         };

@@ -48,7 +48,7 @@ pub use logouts::{Logout, Logouts};
 pub use marks::Marks;
 pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
-pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};
+pub use remote::{CutNote, Origin, OriginCut, RemoteCommand, RemoteImage, SignsOfLife};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 pub use spaces::{SpaceChange, SpaceInfo, Spaces};
 pub use spared::SPARED_PER_COMMAND_MAX;

@@ -95,12 +95,21 @@ pub struct Origin {
     /// The id that the topic had in the store. It needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_id: Option<Uuid>,
-    /// The date of its records in the cut. It needs cluster level 7.
+    /// It needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cut_ms: Option<i64>,
+    pub cut: Option<OriginCut>,
     /// A link had brought some of its records. It needs cluster level 7.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_copied_records: bool,
+}
+
+/// The state of a topic in the cut from which it was restored.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OriginCut {
+    pub date_ms: i64,
+    /// Each partition's end, before the markers with which the restore has aborted its open transactions.
+    pub ends: Vec<i64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -198,7 +198,7 @@ mod tests {
                 ends: vec![9],
                 epoch: 0,
                 topic_id: None,
-                cut_ms: None,
+                cut: None,
                 has_copied_records: false,
             },
         };

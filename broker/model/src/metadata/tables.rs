@@ -9,7 +9,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Bounds, End};
 use thalweg_messages::table::{FIELDS, KEY_FIELD, MODE, TableEvent, TableMode, TableSize, TableState, TableStatus};
-use thalweg_protocol::TimestampMs;
+use thalweg_protocol::KafkaOffset;
 use uuid::Uuid;
 
 use super::{ClusterImage, Command, Forks, ImageRecord, Outcome, Rejection, Topic};
@@ -199,6 +199,14 @@ impl std::fmt::Display for TableLocation {
     }
 }
 
+impl TableTarget {
+    /// Whether its bounds are of this topic's present history.
+    pub fn is_of(&self, topic: &Topic) -> bool {
+        let mut forks = topic.partitions.iter().map(|info| info.forks.last_number());
+        topic.id == self.topic_id && forks.all(|fork| fork.0 <= self.metadata_version)
+    }
+}
+
 impl TableHold {
     /// The first offset that the table may still need.
     pub fn offset(&self, partition: usize) -> i64 {
@@ -259,8 +267,12 @@ impl Table {
     pub fn forks_in(&self, topic: &Topic, partition: usize) -> Forks {
         let former = self.former_forks.get(partition).cloned().unwrap_or_default();
         let Some(info) = topic.partitions.get(partition) else { return former };
-        let cut_date = topic.origin.as_ref().and_then(|origin| origin.cut_ms).map(TimestampMs);
-        former.continued_by(&info.forks, cut_date)
+        let Some(cut) = topic.origin.as_ref().and_then(|origin| origin.cut.as_ref()) else { return info.forks.clone() };
+
+        // The forks since the cut have replaced records that it still has.
+        let replaced = former.iter().filter(|fork| fork.date.0 >= cut.date_ms).map(|fork| fork.offset);
+        let shared_end = replaced.chain(cut.ends.get(partition).copied().map(KafkaOffset)).min();
+        former.continued_by(&info.forks, shared_end)
     }
 
     pub fn status(&self, image: &ClusterImage, now_ms: i64) -> TableStatus {

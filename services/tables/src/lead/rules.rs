@@ -89,7 +89,11 @@ pub(super) fn course_of(table: &Table, image: &ClusterImage) -> Course {
 /// The time from one cut to the next.
 pub(super) fn pause_before_cut(image: &ClusterImage, interval: Duration) -> Duration {
     let tables = || image.tables.named.values();
-    let is_following = |table: &Table| table.target.as_ref().is_some_and(|target| !target.bounds.is_empty());
+    // A writer gives its target up if the topic is deleted, or forks.
+    let is_following = |table: &Table| {
+        let aimed = table.target.as_ref().zip(image.topic(&table.name));
+        aimed.is_some_and(|(target, topic)| !target.bounds.is_empty() && target.is_of(topic))
+    };
     let is_straggler = |table: &Table| {
         is_following(table)
             && !table.has_reached_target()

@@ -76,7 +76,7 @@ impl OpenTable {
             self.index = None;
         } else {
             // The next cut has the topic as it is now.
-            let Some(topic) = topic.filter(|topic| is_unchanged(topic, target)) else {
+            let Some(topic) = topic.filter(|topic| target.is_of(topic)) else {
                 (self.flags, self.progress) = (flags, table.progress.clone());
                 return Ok(true);
             };
@@ -163,9 +163,4 @@ impl OpenTable {
         }
         Ok(())
     }
-}
-
-fn is_unchanged(topic: &Topic, target: &TableTarget) -> bool {
-    let mut forks = topic.partitions.iter().map(|info| info.forks.last_number());
-    topic.id == target.topic_id && forks.all(|fork| fork.0 <= target.metadata_version)
 }

@@ -1,9 +1,11 @@
 //! Finds the offsets from which a table must read its topic again, because it no longer matches it.
 
+use thalweg_messages::link::Bounds;
 use thalweg_messages::table::TableMode;
 use thalweg_model::metadata::{ForkNumber, Table, TableProgress, TableTarget, Topic};
 
 use super::unread::Unread;
+use crate::cut_reader::Partition;
 use crate::{Fetch, Result, Site};
 
 /// An offset for a partition that stays as it is.
@@ -32,20 +34,20 @@ pub(super) async fn find(
         let forks = table.forks_in(topic, index);
         let Some(fork) = forks.offset_after(followed) else { continue };
 
-        // An `append` table adds such records to its rows. In an `upsert` table, their order matters.
-        let has_regained = table.mode == TableMode::Upsert && !unread.within(index, bounds.start..fork.0).is_empty();
-        if fork.0 >= end.offset && !has_regained {
+        let has_lost_rows = fork.0 < end.offset;
+
+        // An `append` table adds the records that it lacks to its rows. In an `upsert` table their order matters.
+        let has_regained = !unread.within(index, bounds.start..fork.0).is_empty();
+        // The other history's compaction has not waited for the table, and may have removed tombstones.
+        let has_other_records = forks.iter().any(|new| new.number > followed && new.kept_end > new.offset);
+        let needs_order = table.mode == TableMode::Upsert && (has_regained || has_other_records);
+        if !has_lost_rows && !needs_order {
             continue;
         }
-        cause = forks.last().map(|last| format!("a {}", last.cause.name()));
 
-        // A transaction that had ended after the fork is now open or aborted.
-        let mut offset = fork.0.min(end.stable).min(bounds.end.stable);
-        if offset > bounds.start {
-            let partition = index as i32;
-            let fetch = Fetch { topic_id: topic.id, partition, offset: offset - 1, is_committed: true, bytes_max: 1 };
-            offset = site.fetch(fetch).await?.first_aborted.map_or(offset, |first| offset.min(first.max(bounds.start)));
-        }
+        cause = forks.last().map(|last| format!("a {}", last.cause.name()));
+        let partition = Partition { topic_id: topic.id, index: index as i32 };
+        let offset = stable_before(site, partition, bounds, fork.0).await?.min(end.stable);
         *offsets.get_mut(index).expect("each partition has an offset") = offset;
     }
 
@@ -65,6 +67,24 @@ pub(super) async fn find(
         }
     }
     Ok(cause.map(|cause| Rewind { offsets, cause }))
+}
+
+/// The start of the oldest transaction that was open at a fork, and has not been committed since. Otherwise the fork's
+/// offset. Another history may have committed that transaction.
+pub(super) async fn stable_before(site: &impl Site, partition: Partition, bounds: &Bounds, fork: i64) -> Result<i64> {
+    let stable = fork.min(bounds.end.stable);
+    if stable == bounds.end.offset {
+        return Ok(stable);
+    }
+
+    // The leader names the aborted transactions whose markers lie at or after the fetched offset.
+    let offset = stable.min(bounds.end.stable - 1);
+    if offset < bounds.start {
+        return Ok(stable);
+    }
+    let Partition { topic_id, index } = partition;
+    let page = site.fetch(Fetch { topic_id, partition: index, offset, is_committed: true, bytes_max: 1 }).await?;
+    Ok(page.first_aborted.map_or(stable, |first| first.min(stable)))
 }
 
 /// A link copies a partition again if it may have missed tombstones. No target lies within such a copy.

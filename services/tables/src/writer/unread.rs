@@ -1,5 +1,5 @@
-//! The offsets whose records a table lacks, because the topic had deleted or compacted them first. A restore or a
-//! recovery can bring them back. Sans-IO.
+//! The offsets whose records a table lacks, because the topic had deleted or compacted them first, or a fork had
+//! aborted them. A later fork can bring them back. Sans-IO.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,6 +24,13 @@ impl Unread {
         }
         let covered = self.0.entry(partition).or_insert_with(|| offsets.clone());
         *covered = covered.start.min(offsets.start)..covered.end.max(offsets.end);
+    }
+
+    /// The table reads the partition again from this offset on.
+    pub(super) fn forget_from(&mut self, partition: usize, offset: i64) {
+        let earlier = self.within(partition, 0..offset);
+        self.0.remove(&partition);
+        self.note(partition, earlier);
     }
 
     pub(super) fn within(&self, partition: usize, offsets: Range<i64>) -> Range<i64> {

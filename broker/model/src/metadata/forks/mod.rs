@@ -174,12 +174,9 @@ impl Forks {
         self.0.last()
     }
 
-    /// These forks of a deleted topic, and then those of the topic that was restored from its cut of this date.
-    ///
-    /// The restored history shares with the deleted one only the records that no fork has replaced since that cut.
-    pub(super) fn continued_by(mut self, restored: &Self, cut_date: Option<TimestampMs>) -> Self {
-        let since_cut = self.iter().filter(|fork| cut_date.is_none_or(|date| fork.date >= date));
-        let mut shared_end = since_cut.map(|fork| fork.offset).min();
+    /// These forks of a deleted topic, and then those of the topic that was restored from it. The two share no record
+    /// from `shared_end` on.
+    pub(super) fn continued_by(mut self, restored: &Self, mut shared_end: Option<KafkaOffset>) -> Self {
         for fork in restored.iter() {
             let offset = shared_end.take().map_or(fork.offset, |end| end.min(fork.offset));
             self.push(Fork { offset, ..*fork });

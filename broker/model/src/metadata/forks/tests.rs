@@ -196,7 +196,7 @@ fn restore(image: &mut ClusterImage, known_epoch: i32, seconds: i64) -> i32 {
             ends: vec![4, 9],
             epoch: known_epoch,
             topic_id: None,
-            cut_ms: None,
+            cut: None,
             has_copied_records: false,
         },
     };

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_messages::link::GroupOffset;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, ImageRecord, Origin, RemoteCommand, SpaceChange};
+use thalweg_model::metadata::{
+    ClusterImage, ClusterLevel, Command, ImageRecord, Origin, OriginCut, RemoteCommand, SpaceChange,
+};
 use thalweg_service::cluster::{self, Cluster as _, GroupReset, Placing, ResetRule, TopicReset};
 use uuid::Uuid;
 
@@ -221,6 +223,7 @@ pub(super) fn placing(topic: &SavedTopic) -> Placing {
 
 fn origin(image: &ClusterImage, seed: u64, taken_ms: i64, topic: &SavedTopic) -> Origin {
     let stale_dates = topic.partitions.iter().filter_map(|partition| partition.stale.as_ref()?.as_of_ms);
+    let cut_ends = topic.partitions.iter().map(|partition| partition.cut_end.unwrap_or(partition.end));
     let has_level = image.level >= ClusterLevel::SAFEGUARDS;
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.epochs).map(|(epoch, _)| *epoch);
     Origin {
@@ -229,7 +232,7 @@ fn origin(image: &ClusterImage, seed: u64, taken_ms: i64, topic: &SavedTopic) ->
         epoch: epochs.max().unwrap_or(0),
         has_copied_records: topic.has_copied_records && has_level,
         topic_id: topic.id.filter(|_| has_level),
-        cut_ms: has_level.then(|| stale_dates.fold(taken_ms, i64::min)),
+        cut: has_level.then(|| OriginCut { date_ms: stale_dates.fold(taken_ms, i64::min), ends: cut_ends.collect() }),
     }
 }
 

@@ -32,7 +32,7 @@ use thalweg_model::metadata::{OWN_PRODUCER_IDS, RemoteCommand};
 use thalweg_protocol::TimestampMs;
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_replica::replication::cut::coordinator_of;
-use thalweg_service::cluster::{Cluster as _, Placing};
+use thalweg_service::cluster::Cluster as _;
 use thalweg_service::cut::partitions;
 use thalweg_storage::object::ObjectWriter;
 
@@ -180,17 +180,18 @@ impl<S: Site> Lead<S> {
         let has_share_groups = point.surroundings.iter().any(|surroundings| !surroundings.share_groups.is_empty());
         let has_groups = has_share_groups || !point.groups.is_empty();
 
-        let mut wanted: Vec<_> = point.topics.iter().map(placing).collect();
+        let mut wanted: Vec<_> =
+            point.topics.iter().map(|topic| (topic.name.as_str(), topic.replication_factor)).collect();
         for (topic, is_needed) in [(OFFSETS_TOPIC, has_groups), (SHARE_STATE_TOPIC, has_share_groups)] {
             if is_needed && image.topic(topic).is_none() {
                 let replication_factor = site.settings().replication_factor_of(topic).among(image.brokers.len());
-                wanted.push(Placing { topic: topic.to_owned(), is_new: true, partitions: 1, replication_factor });
+                wanted.push((topic, replication_factor));
             }
         }
 
         let up = site.members().await.up.len();
-        match wanted.iter().find(|placing| up <= placing.replication_factor / 2) {
-            Some(Placing { topic, replication_factor, .. }) => Err(Error::Unavailable(format!(
+        match wanted.into_iter().find(|(_, replication_factor)| up <= replication_factor / 2) {
+            Some((topic, replication_factor)) => Err(Error::Unavailable(format!(
                 "nothing is restored, because too few nodes are up for a majority of the {replication_factor} \
                  replicas of {topic}; start or replace the others first"
             ))),

@@ -173,6 +173,7 @@ fn keep_valid(
 pub(super) fn abort_open(saved: &mut SavedPartition, index: usize, writer: &mut ObjectWriter, now: TimestampMs) {
     let mut open = std::mem::take(&mut saved.open);
     open.sort_by_key(|(_, first)| *first);
+    saved.cut_end = (!open.is_empty()).then_some(saved.end);
     let (base, epoch) = (KafkaOffset(saved.end), LeaderEpoch(saved.epochs.last().map_or(0, |(epoch, _)| *epoch)));
     let (end, mut aborted) = (base.plus(open.len() as i64), Vec::new());
     for (at, (producer, first)) in open.iter().enumerate() {

@@ -68,6 +68,7 @@ impl OpenTable {
             let has_schemas = self.has_schemas(site, table, config).await?;
             self.refill(attempt, table, target, &regained, has_schemas).await?;
         }
+        self.note_aborted(site, table, target, topic).await?;
 
         if has_news {
             let has_schemas = self.has_schemas(site, table, config).await?;
@@ -169,8 +170,11 @@ impl OpenTable {
         self.progress.as_of_ms = None;
         self.progress.held_since_ms = attempt.began_ms;
         self.progress.ends.resize(offsets.len(), End::default());
-        for (end, offset) in self.progress.ends.iter_mut().zip(offsets).filter(|(_, offset)| **offset != KEPT) {
-            *end = End::at(*offset);
+        for (partition, (end, offset)) in self.progress.ends.iter_mut().zip(offsets).enumerate() {
+            if *offset != KEPT {
+                *end = End::at(*offset);
+                self.flags.unread.forget_from(partition, *offset);
+            }
         }
         let partitions = offsets.iter().filter(|offset| **offset != KEPT).count();
         let mut text =

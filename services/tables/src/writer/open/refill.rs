@@ -6,8 +6,10 @@ use thalweg_messages::link::{Bounds, End};
 use thalweg_model::metadata::{ForkNumber, Table, TableTarget, Topic};
 
 use super::OpenTable;
+use crate::cut_reader::Partition;
 use crate::writer::Attempt;
 use crate::writer::ingest::Ingest;
+use crate::writer::rewind::stable_before;
 use crate::writer::unread::Missing;
 use crate::{Error, Result, Site};
 
@@ -25,6 +27,25 @@ impl OpenTable {
         regained
     }
 
+    /// Remembers the transactions that the new forks have aborted. A later fork may bring their commits back.
+    pub(super) async fn note_aborted(
+        &mut self,
+        site: &impl Site,
+        table: &Table,
+        target: &TableTarget,
+        topic: &Topic,
+    ) -> Result<()> {
+        let followed = ForkNumber(table.progress.metadata_version);
+        for (index, bounds) in target.bounds.iter().enumerate() {
+            let partition = Partition { topic_id: topic.id, index: index as i32 };
+            for fork in table.forks_in(topic, index).iter().filter(|fork| fork.number > followed) {
+                let stable = stable_before(site, partition, bounds, fork.offset.0).await?;
+                self.flags.unread.note(index, stable..fork.offset.0);
+            }
+        }
+        Ok(())
+    }
+
     /// Reads those of these offsets that have no row. The table's ends stay as they are.
     pub(super) async fn refill(
         &mut self,
@@ -38,14 +59,14 @@ impl OpenTable {
         let spans = || missing.iter().map(Missing::span);
         let bounds = spans().map(|span| Bounds { start: span.start, end: End::at(span.end) }).collect();
         let earlier = TableTarget { bounds, ..target.clone() };
-        let rows_before = self.rows.live_rows();
+        let rows_before = self.rows.live_rows() + self.errors.live_rows();
 
         let ends = std::mem::replace(&mut self.progress.ends, spans().map(|span| End::at(span.start)).collect());
         let is_finished = Ingest::new(attempt, table, &earlier, self, has_schemas).only(&missing).run(i64::MIN).await?;
         assert!(is_finished, "no later attempt could continue a refill");
         self.progress.ends = ends;
 
-        let added = self.rows.live_rows() - rows_before;
+        let added = self.rows.live_rows() + self.errors.live_rows() - rows_before;
         if added > 0 {
             let text = format!("The table added {added} rows, whose records the topic has got back.");
             self.note(attempt, text);
