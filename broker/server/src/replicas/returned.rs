@@ -102,13 +102,18 @@ impl Core {
                 // All replicas were rebuilt from other nodes.
                 return forget_returned(direct_disk(), &dirs).await;
             }
-            let stuck = self.without_leader_or_log(lost).await;
+            let leaderless = self.without_leader(lost);
+            let stuck = self.without_log(&leaderless).await;
             let wanted: Vec<GroupId> = stuck.iter().filter(|group| before.contains(*group)).copied().collect();
             if wanted.iter().any(|group| !sought.contains(group)) {
                 tracing::warn!(
                     partitions = wanted.len(),
                     "a drive is back, and has replicas that no other node has: restarting to restore them"
                 );
+                // That start deletes the state. It may have the last copy for a partition that is partly rebuilt.
+                if wanted.len() < leaderless.len() {
+                    keep_returned(direct_disk(), &dirs).await?;
+                }
                 want_returned(direct_disk(), &dirs, &wanted).await?;
                 self.shared.starts_anew.store(true, Ordering::Release);
                 self.shared.ask_to_stop();
@@ -126,12 +131,16 @@ impl Core {
         all.filter(|info| image.is_lost(info, me)).map(|info| info.group).collect()
     }
 
-    async fn without_leader_or_log(&self, groups: Vec<GroupId>) -> Vec<GroupId> {
+    fn without_leader(&self, mut groups: Vec<GroupId>) -> Vec<GroupId> {
         let image = self.image();
-        let has_none = |group: &GroupId| {
+        groups.retain(|group| {
             image.partition_of_group(*group).is_some_and(|info| self.peers.leader_of(info).node.is_none())
-        };
-        let looks = groups.into_iter().filter(has_none).map(|group| {
+        });
+        groups
+    }
+
+    async fn without_log(&self, groups: &[GroupId]) -> Vec<GroupId> {
+        let looks = groups.iter().copied().map(|group| {
             let here = self.on(self.owner(group), move |core| ready(core.partition(group).is_some()));
             async move { (group, here.await) }
         });

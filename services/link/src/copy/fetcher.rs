@@ -182,8 +182,9 @@ impl<S: Site> Copier<S> {
             parts.get_mut(part.at).into_iter().for_each(|slot| *slot = Some(part));
         }
         let mut with_records = Vec::new();
+        let date_ms = self.run.site.date_ms();
         for ((stream, wanted), part) in streams.iter().zip(&wanted).zip(parts) {
-            stream.deliver(wanted.offset, part, now);
+            stream.deliver(wanted.offset, part, now, date_ms);
             with_records.extend(part.filter(|part| !part.records.is_empty()).map(|_| Rc::clone(stream)));
         }
         let bytes: usize = fetched.iter().map(|part| part.records.len()).sum();

@@ -11,7 +11,7 @@ use thalweg_client::offsets::Moment;
 use thalweg_client::{error_name, topic_name};
 use thalweg_messages::link::{Stage, Stop};
 use thalweg_model::metadata::{ClusterLevel, Mirror, MirrorPartition};
-use thalweg_protocol::records::is_filler;
+use thalweg_protocol::records::{BatchHeader, is_filler};
 use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_replica::orders::mirror::{Append, Done, Order, Position};
 use tokio::sync::Notify;
@@ -150,7 +150,7 @@ impl Stream {
     }
 
     /// Takes the partition's part of the response to a fetch at `asked`. `None` is a response without news.
-    pub(super) fn deliver(&self, asked: i64, fetched: Option<&Fetched>, now: Instant) {
+    pub(super) fn deliver(&self, asked: i64, fetched: Option<&Fetched>, now: Instant, date_ms: i64) {
         if !self.is_fetching() {
             return;
         }
@@ -164,7 +164,7 @@ impl Stream {
         };
         let state = match ErrorCode::from_code(fetched.error_code) {
             Some(ErrorCode::None) if self.lacks_last_batch(fetched) => State::OutOfRange,
-            Some(ErrorCode::None) => self.take(asked, fetched, now).unwrap_or_else(State::Failed),
+            Some(ErrorCode::None) => self.take(asked, fetched, now, date_ms).unwrap_or_else(State::Failed),
             Some(ErrorCode::OffsetOutOfRange) => State::OutOfRange,
             Some(ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch | ErrorCode::NotLeaderOrFollower) => {
                 State::Failed(Error::Moved)
@@ -184,7 +184,7 @@ impl Stream {
         !cursor.is_confirmed() && fetched.records.is_empty() && fetched.high_watermark < cursor.end()
     }
 
-    fn take(&self, asked: i64, fetched: &Fetched, now: Instant) -> Result<State> {
+    fn take(&self, asked: i64, fetched: &Fetched, now: Instant, date_ms: i64) -> Result<State> {
         let mut cursor = self.cursor.borrow_mut();
         let unmoved = *cursor;
         let mut lag = self.replica.lag.borrow_mut();
@@ -208,6 +208,12 @@ impl Stream {
         self.note_backlog(cursor.end(), fetched.high_watermark, now);
 
         if !batches.is_empty() {
+            // An empty mirror has no last record. The age of a first copy's records is no lag.
+            let first = batches.first().and_then(|batch| BatchHeader::parse(batch).ok());
+            let age = age_of_record(first.map(|first| first.max_timestamp.0), date_ms);
+            if end_before >= self.route.skipping.first_copy_end && age != Duration::MAX {
+                lag.note_last_record(age, now);
+            }
             lag.note_size(batches.iter().map(Bytes::len).sum(), cursor.end() - before);
             self.gain.borrow_mut().note(before..cursor.end(), fetched.high_watermark);
         }

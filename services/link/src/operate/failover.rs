@@ -210,9 +210,7 @@ fn check_age(seen: &Seen<'_>, cut: Option<&MirrorCut>, max_age_ms: u64) -> Optio
     let age_ms = match cut {
         Some(cut) if cut.is_final() => return None,
         Some(cut) => cut.age_ms,
-        None => seen.status.partitions.iter().try_fold(0, |longest: u64, partition| {
-            partition.source_end.filter(|_| partition.stop.is_none()).map(|_| longest.max(partition.lag_ms))
-        }),
+        None => seen.lag_ms(),
     };
 
     let is_too_old = age_ms.is_none_or(|age_ms| age_ms > max_age_ms);

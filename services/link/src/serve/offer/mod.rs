@@ -5,6 +5,7 @@ mod history;
 mod marks;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use thalweg_messages::link::{
     Bounds, Cut, CutKind, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
@@ -19,6 +20,7 @@ use thalweg_service::tasks::unless;
 use super::relay::{self, Relay};
 use crate::lead::positions::{Brought, withhold};
 use crate::level::TooOld;
+use crate::status::{View, age_ms};
 use crate::{Record, Result, Site, digests};
 
 /// The reason why a topic has no bounds in an offer.
@@ -162,14 +164,14 @@ impl Draft<'_> {
     }
 
     /// Offers the mirrors of one of this cluster's links at that link's cut, with the ties that it has learnt.
-    async fn add_link(&mut self, site: &impl Site, link: &Link, since: &Since, local: &LocalPositions) {
+    async fn add_link(&mut self, site: &impl Site, link: &Arc<Link>, since: &Since, local: &LocalPositions) {
         let Some(relay) = Relay::new(self.image, link, &self.offer, since) else { return };
         if relay.has_no_news() {
             return relay.repeat_mark(&mut self.offer);
         }
 
         // The stored cut is read last, so it is no older than the offsets that the link has committed.
-        let reported = reported_cuts(site, link).await;
+        let reported = if link.has_cuts { reported_cuts(site, link).await } else { reported_lags(site, link).await };
         let stored = Record::Cut.load::<Cut>(site, link.id).await;
         let own = OwnCut { stored, reported, now_ms: site.date_ms() };
         self.move_mirrors(link, &own, local);
@@ -191,7 +193,7 @@ impl Draft<'_> {
             let moved = match &covers {
                 _ if offered.trouble.is_some() => Ok(()),
                 _ if mirror.stage == Stage::Returning => Err(Trouble::Switching),
-                _ if !link.has_cuts => offer_loosely(offered, mirror),
+                _ if !link.has_cuts => offer_loosely(offered, mirror, own.reported.get(&*topic.name)),
                 Err(error) => Err(Trouble::Unreadable(error.to_string())),
                 Ok(covers) => {
                     let cover = covers.as_ref().and_then(|covers| covers.of(topic)).ok_or(Trouble::Uncut);
@@ -247,13 +249,26 @@ async fn reported_cuts(site: &impl Site, link: &Link) -> BTreeMap<String, Mirror
     progress.and_then(Result::ok).map(|progress| progress.cuts).unwrap_or_default()
 }
 
+/// Without cuts, a mirror is as old as its lag. If that is unknown, it may be as old as its copy.
+async fn reported_lags(site: &impl Site, link: &Arc<Link>) -> BTreeMap<String, MirrorCut> {
+    let view = View::observe(site, link).await;
+    let mut lags = BTreeMap::new();
+    for seen in view.mirrors().filter(|seen| seen.mirror.stage.is_copying()) {
+        let since_start_ms = seen.mirror.began_ms.map(|began_ms| age_ms(began_ms, site.date_ms()));
+        let cut = MirrorCut { age_ms: seen.lag_ms().or(since_start_ms), ..MirrorCut::default() };
+        lags.insert(seen.status.name.clone(), cut);
+    }
+    lags
+}
+
 /// A mirror without cuts is offered as it is, once it has all that its source had when its copy began.
-fn offer_loosely(offered: &mut OfferedTopic, mirror: &Mirror) -> Result<(), Trouble> {
+fn offer_loosely(offered: &mut OfferedTopic, mirror: &Mirror, reported: Option<&MirrorCut>) -> Result<(), Trouble> {
     let mut partitions = mirror.partitions.iter().zip(&offered.partitions);
     if let Some(index) = partitions.position(|(known, own)| known.is_unfinished_at(own.end.offset)) {
         return Err(Trouble::Unfinished(index));
     }
     offered.kind = CutKind::Loose;
+    offered.age_ms = reported.and_then(|cut| cut.age_ms);
     offered.is_held = mirror.partitions.iter().any(|partition| partition.stop.is_some());
     Ok(())
 }
@@ -284,7 +299,7 @@ fn move_to(
         *own = Bounds { start: own.start.min(end.offset), end };
     }
 
-    let stored_age_ms = crate::status::age_ms(cover.as_of_ms, now_ms);
+    let stored_age_ms = age_ms(cover.as_of_ms, now_ms);
     offered.age_ms =
         Some(reported.and_then(|cut| cut.age_ms).map_or(stored_age_ms, |age_ms| age_ms.min(stored_age_ms)));
     Ok(())
