@@ -114,8 +114,14 @@ pub(super) fn fork(image: &mut ClusterImage, topic: &str, offset: i64) {
     };
     image.apply(recover).unwrap();
 
-    let step =
-        ForkStep::Recovery { id, partition: 0, incarnation: info(image).recovery.incarnation.0, offset, shared: None };
+    let step = ForkStep::Recovery {
+        id,
+        partition: 0,
+        incarnation: info(image).recovery.incarnation.0,
+        offset,
+        shared: None,
+        stable: None,
+    };
     image.apply(metadata::Command::Fork { step, known_epoch: 0, date_ms: 0 }).unwrap();
     assert_eq!(info(image).forks.last().map(|fork| fork.offset.0), Some(offset));
 }

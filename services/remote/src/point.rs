@@ -9,7 +9,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use thalweg_messages::link::{Commit, GroupOffsets};
+use thalweg_messages::link::{Commit, End, GroupOffsets};
 use thalweg_messages::remote::{CutSummary, TopicSummary};
 use thalweg_model::metadata::{ImageRecord, json};
 use thalweg_raft_types::remote::{Extent, ObjectId, SegmentList, Span};
@@ -122,7 +122,7 @@ pub(crate) struct SavedPartition {
     pub(crate) open: Vec<(i64, i64)>,
     /// In a seed: the end before the markers that abort those transactions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cut_end: Option<i64>,
+    pub(crate) cut_end: Option<End>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stale: Option<Stale>,
     /// They follow the JSON, in binary.

@@ -277,7 +277,7 @@ mod tests {
             self.image.apply(recover).unwrap();
 
             let incarnation = self.info(topic).recovery.incarnation.0;
-            let step = ForkStep::Recovery { id, partition: 0, incarnation, offset: 0, shared: None };
+            let step = ForkStep::Recovery { id, partition: 0, incarnation, offset: 0, shared: None, stable: None };
             self.image.apply(Command::Fork { step, known_epoch: 0, date_ms: 0 }).unwrap();
             self.follow();
         }

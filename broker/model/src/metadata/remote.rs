@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use thalweg_messages::link::End;
 use uuid::Uuid;
 
 use super::{ClusterImage, Command, OWN_PRODUCER_IDS, Rejection};
@@ -109,7 +110,7 @@ pub struct Origin {
 pub struct OriginCut {
     pub date_ms: i64,
     /// Each partition's end, before the markers with which the restore has aborted its open transactions.
-    pub ends: Vec<i64>,
+    pub ends: Vec<End>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

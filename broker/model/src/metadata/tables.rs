@@ -9,7 +9,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Bounds, End};
 use thalweg_messages::table::{FIELDS, KEY_FIELD, MODE, TableEvent, TableMode, TableSize, TableState, TableStatus};
-use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::TimestampMs;
 use uuid::Uuid;
 
 use super::{ClusterImage, Command, Forks, ImageRecord, Outcome, Rejection, Topic};
@@ -268,11 +268,8 @@ impl Table {
         let former = self.former_forks.get(partition).cloned().unwrap_or_default();
         let Some(info) = topic.partitions.get(partition) else { return former };
         let Some(cut) = topic.origin.as_ref().and_then(|origin| origin.cut.as_ref()) else { return info.forks.clone() };
-
-        // The forks since the cut have replaced records that it still has.
-        let replaced = former.iter().filter(|fork| fork.date.0 >= cut.date_ms).map(|fork| fork.offset);
-        let shared_end = replaced.chain(cut.ends.get(partition).copied().map(KafkaOffset)).min();
-        former.continued_by(&info.forks, shared_end)
+        let cut_end = cut.ends.get(partition).copied().unwrap_or_default();
+        former.continued_by(&info.forks, TimestampMs(cut.date_ms), cut_end)
     }
 
     pub fn status(&self, image: &ClusterImage, now_ms: i64) -> TableStatus {

@@ -1,8 +1,8 @@
 //! Finds the offsets from which a table must read its topic again, because it no longer matches it.
 
-use thalweg_messages::link::Bounds;
+use thalweg_messages::link::{Bounds, End};
 use thalweg_messages::table::TableMode;
-use thalweg_model::metadata::{ForkNumber, Table, TableProgress, TableTarget, Topic};
+use thalweg_model::metadata::{Fork, ForkNumber, Table, TableProgress, TableTarget, Topic};
 
 use super::unread::Unread;
 use crate::cut_reader::Partition;
@@ -32,22 +32,31 @@ pub(super) async fn find(
     let mut cause = None;
     for (index, (bounds, end)) in target.bounds.iter().zip(&progress.ends).enumerate() {
         let forks = table.forks_in(topic, index);
-        let Some(fork) = forks.offset_after(followed) else { continue };
+        let partition = Partition { topic_id: topic.id, index: index as i32 };
+        let mut shared = End::at(KEPT);
+        let mut has_other_records = false;
+        for fork in forks.iter().filter(|fork| fork.number > followed) {
+            shared.offset = shared.offset.min(fork.offset.0);
+            shared.stable = shared.stable.min(stable_before(site, partition, bounds, fork).await?);
+            has_other_records |= fork.kept_end > fork.offset;
+        }
+        if shared.offset == KEPT {
+            continue;
+        }
 
-        let has_lost_rows = fork.0 < end.offset;
+        // A table can rest within a transaction whose commit it has not reached.
+        let has_lost_rows = shared.offset < end.offset || shared.stable < end.stable;
 
-        // An `append` table adds the records that it lacks to its rows. In an `upsert` table their order matters.
-        let has_regained = !unread.within(index, bounds.start..fork.0).is_empty();
-        // The other history's compaction has not waited for the table, and may have removed tombstones.
-        let has_other_records = forks.iter().any(|new| new.number > followed && new.kept_end > new.offset);
+        // An `append` table adds the records that it lacks to its rows. In an `upsert` table their order matters. And
+        // another history's compaction has not waited for the table, so it may have removed tombstones.
+        let has_regained = !unread.within(index, bounds.start..shared.offset).is_empty();
         let needs_order = table.mode == TableMode::Upsert && (has_regained || has_other_records);
         if !has_lost_rows && !needs_order {
             continue;
         }
 
         cause = forks.last().map(|last| format!("a {}", last.cause.name()));
-        let partition = Partition { topic_id: topic.id, index: index as i32 };
-        let offset = stable_before(site, partition, bounds, fork.0).await?.min(end.stable);
+        let offset = shared.stable.min(end.stable);
         *offsets.get_mut(index).expect("each partition has an offset") = offset;
     }
 
@@ -69,10 +78,15 @@ pub(super) async fn find(
     Ok(cause.map(|cause| Rewind { offsets, cause }))
 }
 
-/// The start of the oldest transaction that was open at a fork, and has not been committed since. Otherwise the fork's
-/// offset. Another history may have committed that transaction.
-pub(super) async fn stable_before(site: &impl Site, partition: Partition, bounds: &Bounds, fork: i64) -> Result<i64> {
-    let stable = fork.min(bounds.end.stable);
+/// The start of the oldest transaction that was open at a fork, or else the fork's offset. Another history may have
+/// ended that transaction in another way.
+pub(super) async fn stable_before(site: &impl Site, partition: Partition, bounds: &Bounds, fork: &Fork) -> Result<i64> {
+    if let Some(stable) = fork.stable {
+        return Ok(stable.0.min(bounds.end.offset));
+    }
+
+    // The log shows those that are aborted, or still open.
+    let stable = fork.offset.0.min(bounds.end.stable);
     if stable == bounds.end.offset {
         return Ok(stable);
     }

@@ -160,6 +160,7 @@ impl ClusterImage {
             cause: ForkCause::Recovery,
             offsets,
             shared: Some(unshared.start),
+            stables: BTreeMap::new(),
             sources_left_at: BTreeMap::new(),
         };
         Ok(Some((fork, term_after(self.lost_terms().skip(known)).leader_epoch())))

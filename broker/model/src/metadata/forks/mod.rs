@@ -12,7 +12,7 @@ use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use thalweg_messages::link::Stage;
+use thalweg_messages::link::{End, Stage};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft_types::{GroupId, Term};
 use uuid::Uuid;
@@ -86,6 +86,9 @@ pub struct Fork {
     pub number: ForkNumber,
     /// Both histories share the records before this offset.
     pub offset: KafkaOffset,
+    /// No transaction that was open at `offset` began before this one. The histories may end those differently. `None`
+    /// if that is unknown.
+    pub stable: Option<KafkaOffset>,
     /// The end of the log that the new history has begun with. It lies after `offset` if that log has records which an
     /// earlier fork had given up.
     pub kept_end: KafkaOffset,
@@ -103,11 +106,21 @@ pub struct Fork {
     pub date: TimestampMs,
 }
 
+impl Fork {
+    /// The histories part at `offset` already, if that is earlier.
+    fn lower_to(&mut self, offset: KafkaOffset, stable: Option<KafkaOffset>) {
+        self.offset = self.offset.min(offset);
+        self.stable = self.stable.zip(stable).map(|(own, other)| own.min(other));
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ForkRecord {
     number: ForkNumber,
     offset: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stable: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     kept_end: Option<i64>,
     epoch: i32,
@@ -127,6 +140,7 @@ impl From<Fork> for ForkRecord {
         Self {
             number: fork.number,
             offset: fork.offset.0,
+            stable: fork.stable.map(|offset| offset.0),
             kept_end: (fork.kept_end != fork.offset).then_some(fork.kept_end.0),
             epoch: fork.epoch.0,
             known_epoch: fork.known_epoch.0,
@@ -144,6 +158,7 @@ impl From<ForkRecord> for Fork {
         Self {
             number: record.number,
             offset: KafkaOffset(record.offset),
+            stable: record.stable.map(KafkaOffset),
             kept_end: KafkaOffset(record.kept_end.unwrap_or(record.offset)),
             epoch: LeaderEpoch(record.epoch),
             known_epoch: LeaderEpoch(record.known_epoch),
@@ -174,13 +189,19 @@ impl Forks {
         self.0.last()
     }
 
-    /// These forks of a deleted topic, and then those of the topic that was restored from it. The two share no record
-    /// from `shared_end` on.
-    pub(super) fn continued_by(mut self, restored: &Self, mut shared_end: Option<KafkaOffset>) -> Self {
-        for fork in restored.iter() {
-            let offset = shared_end.take().map_or(fork.offset, |end| end.min(fork.offset));
-            self.push(Fork { offset, ..*fork });
+    /// These forks of a deleted topic, and then those of the topic that was restored from its cut of this date.
+    pub(super) fn continued_by(mut self, restored: &Self, cut_date: TimestampMs, cut_end: End) -> Self {
+        let Some((mut restore, later)) = restored.0.split_first().map(|(first, later)| (*first, later)) else {
+            return self;
+        };
+        restore.lower_to(KafkaOffset(cut_end.offset), Some(KafkaOffset(cut_end.stable)));
+
+        // The forks since the cut have replaced records that it still has.
+        for replacing in self.iter().filter(|fork| fork.date >= cut_date) {
+            restore.lower_to(replacing.offset, replacing.stable);
         }
+        self.push(restore);
+        later.iter().for_each(|fork| self.push(*fork));
         self
     }
 
@@ -276,7 +297,7 @@ impl Forks {
             && let [first, second, ..] = self.0.as_mut_slice()
         {
             second.removal = Removal::merged(first, second);
-            second.offset = second.offset.min(first.offset);
+            second.lower_to(first.offset, first.stable);
             second.source_left_at = first.source_left_at.into_iter().chain(second.source_left_at).min();
             self.0.remove(0);
         }
@@ -313,6 +334,9 @@ pub enum ForkStep {
         /// The fork's offset, if it is lower. See [`Forks::shared_with`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         shared: Option<i64>,
+        /// See [`Fork::stable`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        stable: Option<i64>,
     },
     /// Reports the history of a recovery that the metadata has lost. It forks nothing yet.
     Lost { id: Uuid, partition: i32, history: LostHistory },
@@ -331,6 +355,8 @@ struct TopicFork {
     offsets: BTreeMap<PartitionIndex, KafkaOffset>,
     /// The end of the shared records, if a recovery's kept log has further ones.
     shared: Option<KafkaOffset>,
+    /// See [`Fork::stable`]. It lacks the partitions for which that is unknown.
+    stables: BTreeMap<PartitionIndex, KafkaOffset>,
     /// See [`Fork::source_left_at`].
     sources_left_at: BTreeMap<PartitionIndex, KafkaOffset>,
 }
@@ -410,9 +436,17 @@ impl ClusterImage {
         date: TimestampMs,
     ) -> Result<Outcome, Rejection> {
         let forks = match step {
-            ForkStep::Recovery { id, partition, incarnation, offset, shared } => {
-                let shared = shared.map(KafkaOffset);
-                self.open_recovered(id, PartitionIndex(partition), incarnation, KafkaOffset(offset), shared)?
+            ForkStep::Recovery { id, partition, incarnation, offset, shared, stable } => {
+                let index = PartitionIndex(partition);
+                let fork = TopicFork {
+                    id,
+                    cause: ForkCause::Recovery,
+                    offsets: BTreeMap::from([(index, KafkaOffset(offset))]),
+                    shared: shared.map(KafkaOffset),
+                    stables: stable.map(|stable| (index, KafkaOffset(stable))).into_iter().collect(),
+                    sources_left_at: BTreeMap::new(),
+                };
+                if self.open_recovered(id, index, incarnation)? { vec![fork] } else { Vec::new() }
             }
             ForkStep::Lost { id, partition, history } => self.note_lost(id, partition, history).map(|()| Vec::new())?,
             ForkStep::AfterLost { id, partition, history, shared, end } => {
@@ -435,23 +469,16 @@ impl ClusterImage {
         Ok(Outcome::Done)
     }
 
-    fn open_recovered(
-        &mut self,
-        id: Uuid,
-        index: PartitionIndex,
-        incarnation: u64,
-        offset: KafkaOffset,
-        shared: Option<KafkaOffset>,
-    ) -> Result<Vec<TopicFork>, Rejection> {
+    /// Returns whether the recovery has awaited its fork.
+    fn open_recovered(&mut self, id: Uuid, index: PartitionIndex, incarnation: u64) -> Result<bool, Rejection> {
         let topic = self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?;
         let recovery = topic.partition(index).map(|info| info.recovery).unwrap_or_default();
         if recovery.incarnation.0 != incarnation || !recovery.awaits_fork || recovery.awaits_store {
-            return Ok(Vec::new());
+            return Ok(false);
         }
 
         self.change_partition(id, index.0, |info| info.recovery.awaits_fork = false)?;
-        let offsets = BTreeMap::from([(index, offset)]);
-        Ok(vec![TopicFork { id, cause: ForkCause::Recovery, offsets, shared, sources_left_at: BTreeMap::new() }])
+        Ok(true)
     }
 
     fn execute_and_find_forks(&mut self, command: Command) -> Result<Vec<TopicFork>, Rejection> {
@@ -471,8 +498,9 @@ impl ClusterImage {
         if let Some(last) = of_topic.max_by_key(|fork| fork.epoch).copied() {
             let name = self.names.get(&id).ok_or(Rejection::UnknownTopic)?;
             let topic = Arc::make_mut(self.topics.get_mut(name).ok_or(Rejection::UnknownTopic)?);
+            let start = KafkaOffset::ZERO;
             for info in topic.partitions.iter_mut().skip(first) {
-                info.forks.push(Fork { offset: KafkaOffset::ZERO, kept_end: KafkaOffset::ZERO, ..last });
+                info.forks.push(Fork { offset: start, stable: Some(start), kept_end: start, ..last });
                 self.forked.insert((last.number, info.group));
             }
         }
@@ -502,6 +530,7 @@ impl ClusterImage {
             info.forks.push(Fork {
                 number,
                 offset,
+                stable: fork.stables.get(index).copied(),
                 kept_end: *end,
                 epoch,
                 known_epoch: known,
@@ -552,24 +581,34 @@ fn cause_of_switch(from: Stage, to: Stage) -> Option<ForkCause> {
 }
 
 fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork> {
-    let (cause, ends) = match before {
-        None => (ForkCause::Restore, after.origin.as_ref()?.ends.clone()),
+    let (cause, ends): (ForkCause, Vec<End>) = match before {
+        // Its markers have ended all transactions.
+        None => (ForkCause::Restore, after.origin.as_ref()?.ends.iter().copied().map(End::at).collect()),
         Some(before) => {
             let old = before.mirror.as_ref()?;
             let new = after.mirror.as_ref()?;
             let cause = cause_of_switch(old.stage, new.stage)?;
             // A returning mirror has the end of the shared records, and a promoted one the end of its copy.
             let mirror = if cause == ForkCause::Failback { old } else { new };
-            (cause, mirror.partitions.iter().map(|partition| partition.end.offset).collect())
+            (cause, mirror.partitions.iter().map(|partition| partition.end).collect())
         }
     };
 
-    let offsets = (0..).map(PartitionIndex).zip(ends.into_iter().map(KafkaOffset)).collect();
+    let mut offsets = BTreeMap::new();
+    let mut stables = BTreeMap::new();
+    for (index, end) in (0..).map(PartitionIndex).zip(ends) {
+        offsets.insert(index, KafkaOffset(end.offset));
+        // A returning mirror has zero where it does not know the open transactions.
+        if cause != ForkCause::Failback || end.stable > 0 || end.offset == 0 {
+            stables.insert(index, KafkaOffset(end.stable));
+        }
+    }
+
     let stopped = before.and_then(|topic| topic.mirror.as_ref()).filter(|_| cause == ForkCause::Failover);
     let stops = stopped.into_iter().flat_map(|mirror| &mirror.partitions).map(|partition| partition.stop.as_ref());
     let left_at =
         stops.zip(0..).filter_map(|(stop, index)| Some((PartitionIndex(index), KafkaOffset(stop?.lost_from()?))));
-    Some(TopicFork { id: after.id, cause, offsets, shared: None, sources_left_at: left_at.collect() })
+    Some(TopicFork { id: after.id, cause, offsets, shared: None, stables, sources_left_at: left_at.collect() })
 }
 
 #[cfg(test)]

@@ -35,6 +35,7 @@ fn begin_recovery(image: &mut ClusterImage, offset: i64, from_store: bool) -> Co
         incarnation: info(image).recovery.incarnation.0,
         offset,
         shared: None,
+        stable: None,
     };
     Command::Fork { step, known_epoch: 0, date_ms: 0 }
 }
@@ -96,8 +97,19 @@ fn forks(all: &[(ForkCause, i64, i32, i32)]) -> Forks {
         let removal = (cause == ForkCause::Failback).then_some(Removal { epochs: None, stable: Some(offset) });
         let number = ForkNumber(number);
         let (kept_end, source_left_at, round, date_ms) = (None, None, 70, 0);
-        let record =
-            ForkRecord { number, offset, kept_end, epoch, known_epoch, source_left_at, round, removal, cause, date_ms };
+        let record = ForkRecord {
+            number,
+            offset,
+            stable: None,
+            kept_end,
+            epoch,
+            known_epoch,
+            source_left_at,
+            round,
+            removal,
+            cause,
+            date_ms,
+        };
         forks.push(record.into());
     }
     forks

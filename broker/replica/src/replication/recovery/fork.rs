@@ -134,12 +134,15 @@ fn command(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Opt
     let end = kept_end(&log, recovery.term.leader_epoch());
     let known_epoch = log.epoch_at(end.plus(-1)).unwrap_or(LeaderEpoch::NONE);
     let shared = info.forks.shared_with(log.log_start_offset()..end, known_epoch);
+    let oldest_open = log.open_transactions().iter().map(|(_, first)| *first).min();
     let step = ForkStep::Recovery {
         id: topic.id,
         partition: index.0,
         incarnation: recovery.incarnation.0,
         offset: end.0,
         shared: (shared < end).then_some(shared.0),
+        // The log knows only the transactions that are open at its end.
+        stable: (shared == log.next_offset()).then(|| oldest_open.unwrap_or(end).0),
     };
     Some(Command::Fork { step, known_epoch: known_epoch.0, date_ms: host.timestamp().0 })
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_messages::link::End;
 use thalweg_messages::link::GroupOffset;
 use thalweg_model::metadata::{
     ClusterImage, ClusterLevel, Command, ImageRecord, Origin, OriginCut, RemoteCommand, SpaceChange,
@@ -223,7 +224,7 @@ pub(super) fn placing(topic: &SavedTopic) -> Placing {
 
 fn origin(image: &ClusterImage, seed: u64, taken_ms: i64, topic: &SavedTopic) -> Origin {
     let stale_dates = topic.partitions.iter().filter_map(|partition| partition.stale.as_ref()?.as_of_ms);
-    let cut_ends = topic.partitions.iter().map(|partition| partition.cut_end.unwrap_or(partition.end));
+    let cut_ends = topic.partitions.iter().map(|partition| partition.cut_end.unwrap_or(End::at(partition.end)));
     let has_level = image.level >= ClusterLevel::SAFEGUARDS;
     let epochs = topic.partitions.iter().flat_map(|partition| &partition.epochs).map(|(epoch, _)| *epoch);
     Origin {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use thalweg_messages::link::End;
 use thalweg_messages::link::GroupOffset;
 use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_model::config::alter::{self, BrokerTarget};
@@ -173,7 +174,7 @@ fn keep_valid(
 pub(super) fn abort_open(saved: &mut SavedPartition, index: usize, writer: &mut ObjectWriter, now: TimestampMs) {
     let mut open = std::mem::take(&mut saved.open);
     open.sort_by_key(|(_, first)| *first);
-    saved.cut_end = (!open.is_empty()).then_some(saved.end);
+    saved.cut_end = open.first().map(|(_, oldest)| End { offset: saved.end, stable: *oldest });
     let (base, epoch) = (KafkaOffset(saved.end), LeaderEpoch(saved.epochs.last().map_or(0, |(epoch, _)| *epoch)));
     let (end, mut aborted) = (base.plus(open.len() as i64), Vec::new());
     for (at, (producer, first)) in open.iter().enumerate() {

@@ -39,7 +39,7 @@ impl OpenTable {
         for (index, bounds) in target.bounds.iter().enumerate() {
             let partition = Partition { topic_id: topic.id, index: index as i32 };
             for fork in table.forks_in(topic, index).iter().filter(|fork| fork.number > followed) {
-                let stable = stable_before(site, partition, bounds, fork.offset.0).await?;
+                let stable = stable_before(site, partition, bounds, fork).await?;
                 self.flags.unread.note(index, stable..fork.offset.0);
             }
         }
