@@ -268,7 +268,7 @@ impl Table {
         let former = self.former_forks.get(partition).cloned().unwrap_or_default();
         let Some(info) = topic.partitions.get(partition) else { return former };
         let Some(cut) = topic.origin.as_ref().and_then(|origin| origin.cut.as_ref()) else { return info.forks.clone() };
-        let cut_end = cut.ends.get(partition).copied().unwrap_or_default();
+        let cut_end = cut.ends.get(partition).copied();
         former.continued_by(&info.forks, TimestampMs(cut.date_ms), cut_end)
     }
 

@@ -43,9 +43,6 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     // Any replica may have compacted under an earlier policy. A node below level 7 reports its sealed segments even if
     // it never has, so such a cluster goes by the leader's log.
     let has_safeguards = site.image().level >= ClusterLevel::SAFEGUARDS;
-    if is_returning && has_safeguards {
-        note_given_up(site, replica, end.offset.max(position.log_start)..position.end.offset).await?;
-    }
     let mut replaced_end = 0;
     if is_returning && (has_safeguards || position.is_compacted || position.compacted_end > 0) {
         replaced_end = position.compacted_end.max(compacted_end(site, replica, position.end.offset).await?);
@@ -67,6 +64,10 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
 
     let may_be_compacted = is_returning && (position.is_compacted || replaced_end > 0);
     let rewind = Rewind { offset, may_be_compacted, open: open.into_iter().collect() };
+    if is_returning && has_safeguards {
+        let removed = end.offset.max(position.log_start)..position.end.offset;
+        note_given_up(site, replica, removed, rewind.stable_offset()).await?;
+    }
     let is_replaced = replaced_end > rewind.stable_offset().0;
     let empties = is_returning && (starts_over || is_replaced || position.log_start > offset.0);
     // An archive's lost records go aside with all its others.
@@ -83,15 +84,16 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     order_rewind(site, replica, stage, position.end.offset, rewind).await
 }
 
-/// Lets a later recovery recognise segments that still have these records.
-async fn note_given_up(site: &impl Site, replica: &Replica, removed: Range<i64>) -> Result<()> {
+/// Lets a later recovery recognise segments that still have these records. `stable` is that of the remaining ones.
+async fn note_given_up(site: &impl Site, replica: &Replica, removed: Range<i64>, stable: KafkaOffset) -> Result<()> {
     let epoch_at = async |offset| -> Result<Option<i32>> {
         let read = Reader(offset..removed.end).next(site, replica).await?.unwrap_or_default();
         Ok(each_batch(&read).next().map(|batch| batch.header.leader_epoch.0))
     };
     let Some(first) = epoch_at(removed.start).await? else { return Ok(()) };
     let epochs = (first, epoch_at(removed.end - 1).await?.unwrap_or(first));
-    site.submit(vec![LinkChange::GiveUp { id: replica.topic_id, partition: replica.index, epochs }.into()]).await
+    let give_up = LinkChange::GiveUp { id: replica.topic_id, partition: replica.index, epochs, stable: stable.0 };
+    site.submit(vec![give_up.into()]).await
 }
 
 /// A mirror's partition that is copied again from its source's start.

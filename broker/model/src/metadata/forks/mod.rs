@@ -107,10 +107,14 @@ pub struct Fork {
 }
 
 impl Fork {
-    /// The histories part at `offset` already, if that is earlier.
+    /// The histories part at `offset` already, if that is earlier. Only the transactions that are open there count.
     fn lower_to(&mut self, offset: KafkaOffset, stable: Option<KafkaOffset>) {
-        self.offset = self.offset.min(offset);
-        self.stable = self.stable.zip(stable).map(|(own, other)| own.min(other));
+        if offset < self.offset {
+            self.offset = offset;
+            self.stable = stable;
+        } else if offset == self.offset {
+            self.stable = self.stable.into_iter().chain(stable).min();
+        }
     }
 }
 
@@ -190,18 +194,18 @@ impl Forks {
     }
 
     /// These forks of a deleted topic, and then those of the topic that was restored from its cut of this date.
-    pub(super) fn continued_by(mut self, restored: &Self, cut_date: TimestampMs, cut_end: End) -> Self {
-        let Some((mut restore, later)) = restored.0.split_first().map(|(first, later)| (*first, later)) else {
-            return self;
-        };
-        restore.lower_to(KafkaOffset(cut_end.offset), Some(KafkaOffset(cut_end.stable)));
+    /// `cut_end` is `None` for a partition that was added after the restore.
+    pub(super) fn continued_by(mut self, restored: &Self, cut_date: TimestampMs, cut_end: Option<End>) -> Self {
+        let mut later = restored.0.clone();
+        if let Some((restore, end)) = later.first_mut().zip(cut_end) {
+            restore.lower_to(KafkaOffset(end.offset), Some(KafkaOffset(end.stable)));
 
-        // The forks since the cut have replaced records that it still has.
-        for replacing in self.iter().filter(|fork| fork.date >= cut_date) {
-            restore.lower_to(replacing.offset, replacing.stable);
+            // The forks since the cut have replaced records that it still has.
+            for replacing in self.iter().filter(|fork| fork.date >= cut_date) {
+                restore.lower_to(replacing.offset, replacing.stable);
+            }
         }
-        self.push(restore);
-        later.iter().for_each(|fork| self.push(*fork));
+        later.into_iter().for_each(|fork| self.push(fork));
         self
     }
 
@@ -581,28 +585,30 @@ fn cause_of_switch(from: Stage, to: Stage) -> Option<ForkCause> {
 }
 
 fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork> {
-    let (cause, ends): (ForkCause, Vec<End>) = match before {
-        // Its markers have ended all transactions.
-        None => (ForkCause::Restore, after.origin.as_ref()?.ends.iter().copied().map(End::at).collect()),
+    let mut offsets = BTreeMap::new();
+    let mut stables = BTreeMap::new();
+    let cause = match before {
+        None => {
+            offsets.extend((0..).map(PartitionIndex).zip(after.origin.as_ref()?.ends.iter().copied().map(KafkaOffset)));
+            // The restore's markers have ended all transactions.
+            stables.clone_from(&offsets);
+            ForkCause::Restore
+        }
         Some(before) => {
             let old = before.mirror.as_ref()?;
             let new = after.mirror.as_ref()?;
             let cause = cause_of_switch(old.stage, new.stage)?;
             // A returning mirror has the end of the shared records, and a promoted one the end of its copy.
             let mirror = if cause == ForkCause::Failback { old } else { new };
-            (cause, mirror.partitions.iter().map(|partition| partition.end).collect())
+            for (index, partition) in (0..).map(PartitionIndex).zip(&mirror.partitions) {
+                let stable =
+                    if cause == ForkCause::Failback { partition.shared_stable() } else { Some(partition.end.stable) };
+                offsets.insert(index, KafkaOffset(partition.end.offset));
+                stables.extend(stable.map(|stable| (index, KafkaOffset(stable))));
+            }
+            cause
         }
     };
-
-    let mut offsets = BTreeMap::new();
-    let mut stables = BTreeMap::new();
-    for (index, end) in (0..).map(PartitionIndex).zip(ends) {
-        offsets.insert(index, KafkaOffset(end.offset));
-        // A returning mirror has zero where it does not know the open transactions.
-        if cause != ForkCause::Failback || end.stable > 0 || end.offset == 0 {
-            stables.insert(index, KafkaOffset(end.stable));
-        }
-    }
 
     let stopped = before.and_then(|topic| topic.mirror.as_ref()).filter(|_| cause == ForkCause::Failover);
     let stops = stopped.into_iter().flat_map(|mirror| &mirror.partitions).map(|partition| partition.stop.as_ref());

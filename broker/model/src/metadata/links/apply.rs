@@ -77,9 +77,12 @@ impl ClusterImage {
             LinkChange::LackKeys { id, partition, end } => self.change_mirrored(id, partition, |_, partition| {
                 partition.whole_from = partition.whole_from.max(Some(end));
             }),
-            LinkChange::GiveUp { id, partition, epochs } => self.change_mirrored(id, partition, |_, partition| {
-                partition.given_up_epochs.get_or_insert(epochs);
-            }),
+            LinkChange::GiveUp { id, partition, epochs, stable } => {
+                self.change_mirrored(id, partition, |_, partition| {
+                    partition.given_up_epochs.get_or_insert(epochs);
+                    partition.kept_stable.get_or_insert(stable);
+                })
+            }
             LinkChange::Resume { id, source_ends } => {
                 let is_recorded = self.version_for_links().is_some();
                 self.change_mirror(id, |mirror| {
