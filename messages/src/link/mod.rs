@@ -25,7 +25,7 @@ pub use self::problem::Problem;
 pub use self::set_aside::SET_ASIDE_SUFFIX;
 pub use self::status::{
     CutHold, Drill, Lag, LinkState, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress,
-    Stage, Stop,
+    STALE_LAG_MS, Stage, Stop,
 };
 pub use self::switch::{
     Claim, ClaimRequest, FenceOwner, FencedEnds, Follow, LeftBehind, MetadataVersion, Mirrored, Role, Roles, Switch,

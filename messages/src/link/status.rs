@@ -143,9 +143,31 @@ pub struct PartitionStatus {
     /// them first, by compaction or retention.
     #[serde(default)]
     pub whole_from: i64,
+    /// The copy is behind, and its leader has seen no date that tells for how long. `lag_ms` is then a lower bound.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undated: bool,
 }
 
+/// A copy that lags by this much is no state that its source has had together with the other copies.
+pub const STALE_LAG_MS: u64 = 120_000;
+/// A new leader gets this long to learn its lag.
+const UNKNOWN_LAG_MS_MAX: u64 = 10_000;
+
 impl PartitionStatus {
+    /// Whether `lag_ms` covers the time before the present leader too.
+    pub const fn has_known_lag(&self) -> bool {
+        self.source_end.is_some() && !self.is_undated
+    }
+
+    /// Whether it may have been far behind when its link last heard the source, `silent_ms` ago.
+    pub fn may_be_stale(&self, silent_ms: Option<u64>) -> bool {
+        if self.has_known_lag() {
+            self.lag_ms.saturating_sub(silent_ms.unwrap_or(0)) > STALE_LAG_MS
+        } else {
+            self.lag_ms > UNKNOWN_LAG_MS_MAX
+        }
+    }
+
     /// In offsets.
     pub fn lag(&self) -> Option<i64> {
         Some((self.source_end? - self.end?.offset).max(0))

@@ -99,12 +99,12 @@ impl View {
 }
 
 impl Seen<'_> {
-    /// The longest lag of its partitions. `None` if one is stopped, or its leader has never heard the source.
+    /// The longest lag of its partitions. `None` if one is stopped, or its lag is unknown.
     pub(crate) fn lag_ms(&self) -> Option<u64> {
         let mut longest = 0;
         for (known, status) in self.mirror.partitions.iter().zip(&self.status.partitions) {
             // A partition that only this site has is never fetched.
-            if known.may_skip_to >= 0 && (status.source_end.is_none() || status.stop.is_some()) {
+            if known.may_skip_to >= 0 && (!status.has_known_lag() || status.stop.is_some()) {
                 return None;
             }
             longest = longest.max(status.lag_ms);

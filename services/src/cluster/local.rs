@@ -8,7 +8,7 @@ use thalweg_client::coordinator::Key;
 use thalweg_client::driver::Client;
 use thalweg_client::offsets::Moment;
 use thalweg_client::{Brokers as _, To, check, text, topic_name};
-use thalweg_messages::link::{Cut, CutStep, LinkReply, LinkRequest, NodeRequest, Survey};
+use thalweg_messages::link::{Cut, CutStep, LinkReply, LinkRequest, NodeRequest, Progress, Survey};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Link};
 use thalweg_protocol::ErrorCode;
@@ -164,6 +164,14 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
         match kafka::ask_links(&mut self.as_ref().client.clone(), To::Node(self.node()), request).await? {
             LinkReply::Cut(cut) => Ok(Some(cut)),
             LinkReply::Done => Ok(None),
+            _ => Err(Error::unexpected_reply()),
+        }
+    }
+
+    async fn link_progress(&self, node: i32, link: &str) -> Result<Progress> {
+        let request = LinkRequest::Node(NodeRequest::Progress { link: link.to_owned() });
+        match kafka::ask_links(&mut self.as_ref().nodes.clone(), To::Node(node), request).await? {
+            LinkReply::Progress(progress) => Ok(progress),
             _ => Err(Error::unexpected_reply()),
         }
     }

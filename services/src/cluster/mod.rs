@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 pub use thalweg_coordinator::group::{GroupReset, TopicReset};
 pub use thalweg_coordinator::{NO_OFFSET, ResetRule};
-use thalweg_messages::link::{Cut, CutStep, GroupOffset, Survey};
+use thalweg_messages::link::{Cut, CutStep, GroupOffset, Progress, Survey};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Link, PartitionInfo};
 use uuid::Uuid;
@@ -48,6 +48,8 @@ pub trait Cluster: Clone + 'static {
     async fn survey_of(&self, node: i32, step: CutStep) -> Result<Survey>;
     /// The newest cut of a link's source whose records have all arrived.
     async fn link_cut(&self, link: &Link) -> Result<Option<Cut>>;
+    /// The state of the mirrors that a node leads for this link.
+    async fn link_progress(&self, node: i32, link: &str) -> Result<Progress>;
     async fn is_empty(&self, topic: &str) -> Result<bool>;
 
     /// Sets a group's offsets and fences the members that read those topics (ADR 0078). Returns when both are durable.

@@ -64,6 +64,11 @@ impl Lag {
         self.inherited.get_or_insert(age.saturating_sub(now.saturating_duration_since(self.complete_at)));
     }
 
+    /// Whether the copy is behind, by a time that may have begun before this leader.
+    pub(super) fn is_undated(&self) -> bool {
+        self.inherited.is_none() && !self.ahead.is_empty()
+    }
+
     pub(super) fn note_size(&mut self, bytes: usize, offsets: i64) {
         self.bytes_per_offset = (bytes as u64).checked_div(offsets.unsigned_abs()).unwrap_or(self.bytes_per_offset);
     }

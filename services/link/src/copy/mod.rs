@@ -127,6 +127,7 @@ impl<S: Site> Copier<S> {
             status.source_end = lag.source_end();
             if !matches!(job, Some((Job::Idle | Job::Rest(_) | Job::Trim(..), _))) {
                 (status.lag_bytes, status.lag_ms) = (lag.bytes(), lag.time(now).as_millis() as u64);
+                status.is_undated = lag.is_undated();
             }
             all.entry(replica.topic.to_string()).or_default().push(status);
         }

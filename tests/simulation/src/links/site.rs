@@ -277,6 +277,10 @@ impl Cluster for SimSite {
         Ok(stored.map(|bytes| serde_json::from_slice(&bytes).unwrap()))
     }
 
+    async fn link_progress(&self, node: i32, link: &str) -> Result<Progress> {
+        self.progress_of(node, link).await
+    }
+
     async fn share_groups(&self, node: i32) -> Result<Vec<String>> {
         Ok(shares::groups(self, node))
     }

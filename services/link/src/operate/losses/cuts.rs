@@ -54,14 +54,14 @@ pub(in crate::operate) fn of_first_copy(seen: &Seen<'_>) -> Option<Loss> {
     Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))
 }
 
-/// For a mirror of a link without cuts: a new leader has not heard the source, so the mirror may be far behind.
+/// For a mirror of a link without cuts: a new leader does not know its lag yet, so the mirror may be far behind.
 pub(in crate::operate) fn of_unknown_lag(seen: &Seen<'_>) -> Option<Loss> {
     let mut partitions = seen.mirror.partitions.iter().zip(&seen.status.partitions);
     // A partition that only this site has is never fetched.
-    let (_, status) = partitions.find(|(known, status)| known.may_skip_to >= 0 && status.source_end.is_none())?;
+    let (_, status) = partitions.find(|(known, status)| known.may_skip_to >= 0 && !status.has_known_lag())?;
 
     let partition = status.partition;
-    let detail = format!("the lag of partition {partition} is unknown, because no present leader has heard the source");
+    let detail = format!("the lag of partition {partition} is unknown, because its leader is new");
     Some(of_topic(LossKind::StalePartitions, &seen.status.name, format!("{detail}; {WAYS_OUT}")))
 }
 

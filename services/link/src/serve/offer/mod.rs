@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use thalweg_messages::link::{
-    Bounds, Cut, CutKind, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
+    Bounds, Cut, CutHold, CutKind, Digests, GroupOffsets, LinkState, MirrorCut, Offer, OfferRequest, OfferedTopic,
+    Since, Stage,
 };
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Link, Mirror, is_mirrorable};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, ForkCause, Link, Mirror, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_raft_types::Term;
 use thalweg_service::cut::{Cover, Covers, LocalPositions, NODE_ANSWER_TIME_MAX, Rounds, partitions};
@@ -90,6 +91,7 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     let local = LocalPositions::take(&mut rounds.offsets.rest, image.level);
     for link in image.links.values() {
         draft.add_link(site, link, since, &local).await;
+        draft.date_rehearsals(link, site.date_ms());
     }
     relay::add_lost_links(&mut draft.offer, &image, since);
     Ok(draft.finish(&request.known_groups))
@@ -183,6 +185,21 @@ impl Draft<'_> {
         }
     }
 
+    /// A topic in a rehearsal has none of the records that its source has taken since.
+    fn date_rehearsals(&mut self, link: &Link, now_ms: i64) {
+        if link.state == LinkState::Turned {
+            return;
+        }
+        for (topic, _) in self.image.mirrors(&link.spec.name).filter(|(topic, _)| topic.is_in_rehearsal()) {
+            // A failover of release 0.4.0 looks like a rehearsal, and has no fork.
+            let forks = topic.partitions.iter().flat_map(|info| info.forks.iter());
+            let began = forks.filter(|fork| fork.cause == ForkCause::Failover).map(|fork| fork.date).max();
+            if let Some((offered, began)) = self.offer.topics.get_mut(&*topic.name).zip(began) {
+                offered.age_ms = Some(age_ms(began.0, now_ms));
+            }
+        }
+    }
+
     /// A link copies each partition at its own pace, so the ends of its mirrors have transactions in part.
     fn move_mirrors(&mut self, link: &Link, own: &OwnCut, local: &LocalPositions) {
         let covers = own.stored.as_ref().map(|cut| cut.as_ref().map(|cut| Covers::new(cut, link)));
@@ -255,7 +272,13 @@ async fn reported_lags(site: &impl Site, link: &Arc<Link>) -> BTreeMap<String, M
     let mut lags = BTreeMap::new();
     for seen in view.mirrors().filter(|seen| seen.mirror.stage.is_copying()) {
         let since_start_ms = seen.mirror.began_ms.map(|began_ms| age_ms(began_ms, site.date_ms()));
-        let cut = MirrorCut { age_ms: seen.lag_ms().or(since_start_ms), ..MirrorCut::default() };
+        let stale = seen.status.partitions.iter().find(|status| status.may_be_stale(view.status.silent_ms));
+        let hold = stale.map(|status| CutHold {
+            topic: seen.status.name.clone(),
+            reason: "its link lags far behind".to_owned(),
+            for_ms: status.lag_ms,
+        });
+        let cut = MirrorCut { age_ms: seen.lag_ms().or(since_start_ms), hold, ..MirrorCut::default() };
         lags.insert(seen.status.name.clone(), cut);
     }
     lags
@@ -269,7 +292,8 @@ fn offer_loosely(offered: &mut OfferedTopic, mirror: &Mirror, reported: Option<&
     }
     offered.kind = CutKind::Loose;
     offered.age_ms = reported.and_then(|cut| cut.age_ms);
-    offered.is_held = mirror.partitions.iter().any(|partition| partition.stop.is_some());
+    offered.hold = reported.and_then(|cut| cut.hold.clone());
+    offered.is_held = offered.hold.is_some() || mirror.partitions.iter().any(|partition| partition.stop.is_some());
     Ok(())
 }
 

@@ -1,9 +1,11 @@
 //! Moves mirrors to the newest cut of their source that has arrived. Their own ends have transactions in part, because
 //! a link copies each partition at its own pace.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use thalweg_messages::link::{Bounds, Cut, CutKind, CutStep, Stage};
+use futures::future::join_all;
+use thalweg_messages::link::{Bounds, Cut, CutKind, CutStep, Progress, STALE_LAG_MS, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, MirrorPartition, Topic};
 use thalweg_raft_types::GroupId;
 use thalweg_service::cluster::Cluster;
@@ -18,7 +20,7 @@ const READ_TIME_MAX: Duration = Duration::from_secs(5);
 /// A link's cut gets this long to reach the records that its mirrors have.
 const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(2);
 /// A mirror is named as stale if it has records beyond a link's cut of this age.
-const CUT_AGE_MAX_MS: i64 = 120_000;
+const CUT_AGE_MAX_MS: i64 = STALE_LAG_MS.cast_signed();
 
 /// The topics that a failover would rewind to the link's cut.
 fn mirrors<'a>(image: &'a ClusterImage, link: &'a Link) -> impl Iterator<Item = (&'a Topic, &'a Mirror)> {
@@ -37,7 +39,8 @@ pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft)
     let mut ends = Vec::new();
     for link in image.links.values() {
         if !link.has_cuts {
-            mark_without_cut(draft, link);
+            let lagging = lagging_partitions(cluster, draft, link).await;
+            mark_without_cut(draft, link, &lagging);
         }
         let groups = groups_of(draft, link);
         if groups.is_empty() {
@@ -71,13 +74,32 @@ pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft)
     }
 }
 
-/// A link without cuts holds nothing back, so groups go on beside a stopped partition that may have their results.
-fn mark_without_cut(draft: &mut Draft, link: &Link) {
+/// The mirrors' partitions that may be far behind the link's others, by topic and index.
+async fn lagging_partitions(cluster: &impl Cluster, draft: &Draft, link: &Link) -> BTreeSet<(String, i32)> {
+    let ask = |node: &i32| unless(cluster.sleep(READ_TIME_MAX), cluster.link_progress(*node, &link.spec.name));
+    let answers = join_all(draft.nodes.iter().map(ask)).await;
+    let reports: Vec<Progress> = answers.into_iter().filter_map(|answer| answer?.ok()).collect();
+    let heard_ms = reports.iter().filter_map(|report| report.heard_ms).max();
+    let silent_ms = heard_ms.map(|heard_ms| cluster.date_ms().saturating_sub(heard_ms).max(0).unsigned_abs());
+
+    let mut lagging = BTreeSet::new();
+    for (topic, partitions) in reports.iter().flat_map(|report| &report.partitions) {
+        let stale = partitions.iter().filter(|status| status.may_be_stale(silent_ms));
+        lagging.extend(stale.map(|status| (topic.clone(), status.partition)));
+    }
+    lagging
+}
+
+/// A link without cuts holds nothing back, so groups go on beside a stopped or lagging partition that may have their
+/// results.
+fn mark_without_cut(draft: &mut Draft, link: &Link, lagging: &BTreeSet<(String, i32)>) {
     for (topic, mirror) in draft.image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage != Stage::Promoted) {
         draft.loose.insert(topic.name.to_string());
-        for (info, known) in topic.partitions.iter().zip(&mirror.partitions) {
+        for (index, (info, known)) in (0..).zip(topic.partitions.iter().zip(&mirror.partitions)) {
             let Some(wanted) = draft.wanted.get_mut(&info.group) else { continue };
-            if let Some(reason) = incompleteness(mirror.stage, known, wanted.bounds.end.offset) {
+            let is_lagging = lagging.contains(&(topic.name.to_string(), index));
+            let lag = is_lagging.then(|| "its link lags by over two minutes, or by an unknown time".to_owned());
+            if let Some(reason) = incompleteness(mirror.stage, known, wanted.bounds.end.offset).or(lag) {
                 wanted.stale = Some(Stale { as_of_ms: None, reason });
             }
         }
