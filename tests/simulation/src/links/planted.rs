@@ -114,8 +114,8 @@ impl LinkFault {
     pub(super) fn alter_request(self, request: RemoteRequest) -> Option<RemoteRequest> {
         match (self, request) {
             (Self::NoFence, RemoteRequest::Claim(_) | RemoteRequest::Fence { .. })
-            | (Self::UnfencedOldSite, RemoteRequest::Claim(_))
-            | (Self::NoAnnouncement, RemoteRequest::Announce { .. }) => None,
+            | (Self::UnfencedOldSite, RemoteRequest::Claim(_)) => None,
+            (Self::NoAnnouncement, RemoteRequest::Announce { .. }) => Some(RemoteRequest::Roles { with_ends: false }),
             (_, request) => Some(request),
         }
     }

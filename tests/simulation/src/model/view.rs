@@ -24,9 +24,10 @@ pub(crate) struct View {
 
 impl View {
     pub(crate) fn of(log: &PartitionLog) -> Self {
-        // Each replica has its own time of a producer's last write.
-        let shared =
-            |(id, entry): (_, &ProducerEntry)| (id, ProducerEntry { written_at: TimestampMs::NONE, ..entry.clone() });
+        // Each replica has its own times of a producer's last write and of its aborts.
+        let shared = |(id, entry): (_, &ProducerEntry)| {
+            (id, ProducerEntry { written_at: TimestampMs::NONE, aborts: None, ..entry.clone() })
+        };
         Self {
             commit: log.last_committed(),
             last_term: log.last_term(),
