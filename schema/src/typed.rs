@@ -25,12 +25,17 @@ pub enum Scalar {
     Long,
     Float,
     Double,
-    Decimal { precision: u8, scale: u8 },
+    Decimal {
+        precision: u8,
+        scale: u8,
+    },
     Date,
     Time,
     Timestamp,
     TimestampTz,
     String,
+    /// A string with JSON text. It shares no column with plain text, which has no quotes.
+    Json,
     Binary,
 }
 

@@ -19,6 +19,7 @@ fn field(column: &Column) -> Value {
 fn type_of(column: &Column) -> Value {
     match &column.kind {
         Kind::Scalar(Scalar::Decimal { precision, scale }) => format!("decimal({precision}, {scale})").into(),
+        Kind::Scalar(Scalar::Json) => json!(Scalar::String),
         // The others are stored under Iceberg's names.
         Kind::Scalar(scalar) => json!(scalar),
         Kind::Struct(columns) => json!({ "type": "struct", "fields": columns.iter().map(field).collect::<Value>() }),

@@ -191,6 +191,7 @@ const fn word_for(data_type: &DataType) -> &'static str {
         DataType::Scalar(Scalar::Timestamp) => "timestamp",
         DataType::Scalar(Scalar::TimestampTz) => "timestamptz",
         DataType::Scalar(Scalar::String) => "string",
+        DataType::Scalar(Scalar::Json) => "json",
         DataType::Scalar(Scalar::Binary) => "binary",
         DataType::Struct(_) => "struct",
         DataType::List(_) => "list",

@@ -52,7 +52,7 @@ pub(crate) fn parquet_type(column: &Column, scalar: Scalar, repetition: Repetiti
         Scalar::Time => Some(LogicalType::time(false, TimeUnit::MICROS)),
         Scalar::Timestamp => Some(LogicalType::timestamp(false, TimeUnit::MICROS)),
         Scalar::TimestampTz => Some(LogicalType::timestamp(true, TimeUnit::MICROS)),
-        Scalar::String => Some(LogicalType::String),
+        Scalar::String | Scalar::Json => Some(LogicalType::String),
         _ => None,
     };
     let physical = physical_type(scalar);
@@ -81,7 +81,7 @@ const fn physical_type(scalar: Scalar) -> Physical {
         Scalar::Float => Physical::FLOAT,
         Scalar::Double => Physical::DOUBLE,
         Scalar::Decimal { .. } => Physical::FIXED_LEN_BYTE_ARRAY,
-        Scalar::String | Scalar::Binary => Physical::BYTE_ARRAY,
+        Scalar::String | Scalar::Json | Scalar::Binary => Physical::BYTE_ARRAY,
     }
 }
 

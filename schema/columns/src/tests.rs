@@ -54,6 +54,16 @@ fn a_column_widens_if_iceberg_allows_it_and_otherwise_gets_a_sibling() {
 }
 
 #[test]
+fn json_text_shares_no_column_with_plain_text() {
+    let with = |kind: &str| {
+        format!(r#"{{"type":"object","properties":{{"id":{{"type":{kind}}}}},"additionalProperties":false}}"#)
+    };
+    let [text, choice] = [r#""string""#, r#"["string","integer"]"#].map(with);
+    let records = [(&*text, r#"{"id":"5"}"#), (&choice, r#"{"id":5}"#)];
+    assert_eq!(rows(Format::Json, &records), [r#"id="5" id_json=null"#, r#"id=null id_json="5""#]);
+}
+
+#[test]
 fn a_recursive_type_becomes_text_where_it_returns() {
     let schema = record(r#"{"name":"id","type":"int"},{"name":"next","type":["null","R"]}"#);
     let value = r#"{"id":1,"next":{"id":2,"next":null}}"#;

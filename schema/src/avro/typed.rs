@@ -62,7 +62,7 @@ pub(crate) fn plan(avro: &Avro) -> Planned {
 }
 
 fn as_json(id: TypeId) -> Planned {
-    (Scalar::String.into(), Plan::Json(id))
+    (Scalar::Json.into(), Plan::Json(id))
 }
 
 struct Planner<'a> {

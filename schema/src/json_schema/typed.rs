@@ -134,7 +134,8 @@ impl Plan {
 
     pub(crate) fn data_type(&self) -> DataType {
         match self {
-            Self::Null | Self::Json => Scalar::String.into(),
+            Self::Null => Scalar::String.into(),
+            Self::Json => Scalar::Json.into(),
             Self::Scalar(scalar) => (*scalar).into(),
             Self::Array(item) => DataType::List(item.data_type().into()),
             Self::Map(value) => DataType::Map(Scalar::String, value.data_type().into()),
@@ -146,7 +147,7 @@ impl Plan {
                     while properties.contains_key(&name) {
                         name.push('_');
                     }
-                    members.push(Member::new(&name, Scalar::String));
+                    members.push(Member::new(&name, Scalar::Json));
                 }
                 DataType::Struct(members)
             }

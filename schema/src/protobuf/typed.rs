@@ -42,7 +42,7 @@ pub(crate) fn plan(protobuf: &Protobuf, path: MessagePath<'_>) -> Result<(DataTy
 }
 
 fn as_json() -> Planned {
-    (Scalar::String.into(), Shape::Json)
+    (Scalar::Json.into(), Shape::Json)
 }
 
 /// `outer` are the messages that enclose it.

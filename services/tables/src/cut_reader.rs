@@ -54,9 +54,8 @@ struct Pages {
     stable: i64,
     /// Each tells whether the leader has named it as aborted.
     queued: VecDeque<(BatchHeader, Bytes, bool)>,
-    /// The offsets from `counted_from` on that have had no record.
+    /// The offsets that have had no record.
     vacant: u64,
-    counted_from: i64,
 }
 
 enum Item {
@@ -75,7 +74,7 @@ impl CutReader {
         Ok(Self {
             earlier: Markers::read(site, partition, from).await?,
             later: Markers::read(site, partition, to).await?,
-            pages: Pages { counted_from: from.offset, ..Pages::new(partition, from.stable..to.offset, to.stable) },
+            pages: Pages::new(partition, from.stable..to.offset, to.stable),
             from,
             to,
         })
@@ -92,7 +91,7 @@ impl CutReader {
         (self.from.offset..=self.to.stable).contains(&offset).then_some(End::at(offset))
     }
 
-    /// The number of new offsets whose records compaction has removed, since the last call.
+    /// The number of offsets whose records compaction has removed, since the last call.
     pub(crate) fn take_compacted(&mut self) -> u64 {
         std::mem::take(&mut self.pages.vacant)
     }
@@ -160,12 +159,12 @@ fn marker_of(batch: &BatchView<'_>) -> Result<Option<Marker>, RecordError> {
 
 impl Pages {
     const fn new(partition: Partition, offsets: Range<i64>, stable: i64) -> Self {
-        Self { partition, offsets, stable, queued: VecDeque::new(), vacant: 0, counted_from: 0 }
+        Self { partition, offsets, stable, queued: VecDeque::new(), vacant: 0 }
     }
 
     /// Passes the offsets before `end`, which have so many records.
     fn pass(&mut self, end: i64, records: i64) {
-        let counted = end.min(self.offsets.end) - self.offsets.start.max(self.counted_from);
+        let counted = end.min(self.offsets.end) - self.offsets.start;
         self.vacant += u64::try_from(counted - records).unwrap_or(0);
         self.offsets.start = end;
     }

@@ -53,7 +53,9 @@ impl<'a> Projection<'a> {
 
     fn of(data_type: &DataType, fields: &'a BTreeSet<String>) -> Option<(Self, DataType)> {
         match data_type {
-            DataType::Scalar(Scalar::String | Scalar::Binary) => Some((Self::PlainText, data_type.clone())),
+            DataType::Scalar(Scalar::String | Scalar::Json | Scalar::Binary) => {
+                Some((Self::PlainText, data_type.clone()))
+            }
             DataType::Scalar(_) => Some((Self::Whole, data_type.clone())),
             DataType::List(item) => {
                 let (items, item) = Self::of(item, fields)?;

@@ -78,7 +78,7 @@ impl OpenTable {
             let mut ingest = Ingest::new(attempt, table, target, self, has_schemas);
             let is_finished = ingest.run(overdue_ms).await?;
             let compacted = ingest.compacted;
-            self.note_compaction(attempt, table, config, compacted)?;
+            self.note_compaction(attempt, table, topic, config, compacted)?;
             if !is_finished {
                 return Ok(false);
             }
@@ -107,24 +107,28 @@ impl OpenTable {
         }
     }
 
-    /// While the topic waits for the table, the offsets without records were so before the table began.
+    /// The offsets without records before a table's first cut were so before it began.
     fn note_compaction(
         &mut self,
         attempt: &Attempt<impl Site>,
         table: &Table,
+        topic: &Topic,
         config: &TopicConfig,
         offsets: u64,
     ) -> Result<()> {
-        let lag_ms = attempt.now_ms().saturating_sub(table.progress.held_since_ms);
-        let was_held = !self.flags.was_paused && lag_ms < config.table_wait_ms;
-        if offsets == 0 || was_held || self.progress.as_of_ms.is_none() {
+        if offsets == 0 || self.progress.as_of_ms.is_none() {
             return Ok(());
         }
-
         if table.mode == TableMode::Append {
             self.progress.missed_offsets += offsets;
             self.note(attempt, format!("Compaction had removed {offsets} records before the table could read them."));
-        } else if lag_ms >= config.delete_retention_ms {
+            return Ok(());
+        }
+
+        // A mirror that waits for its table has its source's gaps. Its link looks after their tombstones.
+        let lag_ms = attempt.now_ms().saturating_sub(table.progress.held_since_ms);
+        let is_of_source = topic.mirror.is_some() && !self.flags.was_paused && lag_ms < config.table_wait_ms;
+        if lag_ms >= config.delete_retention_ms && !is_of_source {
             return Err(Error::Compacted(table.name.clone()));
         }
         Ok(())
