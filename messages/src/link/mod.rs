@@ -230,6 +230,12 @@ pub enum RemoteRequest {
     Roles {
         with_ends: bool,
     },
+    /// Asks where a partition's present history has left that of a leader epoch. Release 0.4.0 lacks this request.
+    Fork {
+        topic: Uuid,
+        partition: i32,
+        epoch: i32,
+    },
     Claim(ClaimRequest),
     /// The sender is about to follow these topics. The reply has the roles after that was recorded.
     Announce {
@@ -312,6 +318,8 @@ pub enum LinkReply {
     Entries(BTreeSet<String>),
     Fenced(FencedEnds),
     Level(u16),
+    /// `None` if no fork has followed the epoch.
+    Fork(Option<i64>),
     /// The source's release or cluster level lacks the request. For `CopiedOffsets`: its link has no cuts.
     Unsupported,
     Cut(Cut),

@@ -150,8 +150,6 @@ pub struct PartitionStatus {
 
 /// A copy that lags by this much is no state that its source has had together with the other copies.
 pub const STALE_LAG_MS: u64 = 120_000;
-/// A new leader gets this long to learn its lag.
-const UNKNOWN_LAG_MS_MAX: u64 = 10_000;
 
 impl PartitionStatus {
     /// Whether `lag_ms` covers the time before the present leader too.
@@ -161,11 +159,7 @@ impl PartitionStatus {
 
     /// Whether it may have been far behind when its link last heard the source, `silent_ms` ago.
     pub fn may_be_stale(&self, silent_ms: Option<u64>) -> bool {
-        if self.has_known_lag() {
-            self.lag_ms.saturating_sub(silent_ms.unwrap_or(0)) > STALE_LAG_MS
-        } else {
-            self.lag_ms > UNKNOWN_LAG_MS_MAX
-        }
+        !self.has_known_lag() || self.lag_ms.saturating_sub(silent_ms.unwrap_or(0)) > STALE_LAG_MS
     }
 
     /// In offsets.

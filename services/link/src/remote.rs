@@ -10,7 +10,7 @@ use thalweg_messages::link::{
     TopicGeneration,
 };
 use thalweg_model::metadata::{Link, Topic};
-use thalweg_protocol::ErrorCode;
+use thalweg_protocol::{ErrorCode, LeaderEpoch};
 use uuid::Uuid;
 
 use crate::level::TooOld;
@@ -84,6 +84,26 @@ pub(crate) async fn roles(source: &impl SourceCluster, link: &Link, with_ends: b
     }
     match ask(source, RemoteRequest::Roles { with_ends }).await {
         Ok(LinkReply::Roles(roles)) => Ok(Some(roles)),
+        Ok(_) => Err(Error::unexpected_reply()),
+        Err(error) if is_forbidden(&error) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// The offset at which the source's partition has left the history of this epoch. `None` also if it cannot tell.
+pub(crate) async fn fork_after(
+    source: &impl SourceCluster,
+    link: &Link,
+    topic: Uuid,
+    partition: i32,
+    epoch: LeaderEpoch,
+) -> Result<Option<i64>> {
+    if !link.is_thalweg {
+        return Ok(None);
+    }
+    match source.ask(RemoteRequest::Fork { topic, partition, epoch: epoch.0 }).await {
+        Ok(LinkReply::Fork(offset)) => Ok(offset),
+        Ok(LinkReply::Unsupported) => Ok(None),
         Ok(_) => Err(Error::unexpected_reply()),
         Err(error) if is_forbidden(&error) => Ok(None),
         Err(error) => Err(error),

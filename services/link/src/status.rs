@@ -103,8 +103,7 @@ impl Seen<'_> {
     pub(crate) fn lag_ms(&self) -> Option<u64> {
         let mut longest = 0;
         for (known, status) in self.mirror.partitions.iter().zip(&self.status.partitions) {
-            // A partition that only this site has is never fetched.
-            if known.may_skip_to >= 0 && (!status.has_known_lag() || status.stop.is_some()) {
+            if known.is_fetched() && (!status.has_known_lag() || status.stop.is_some()) {
                 return None;
             }
             longest = longest.max(status.lag_ms);

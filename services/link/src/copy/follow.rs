@@ -26,7 +26,7 @@ use super::trim::{Emptying, empty};
 use super::{Copier, Replica};
 use crate::node::Running;
 use crate::status::age_ms;
-use crate::{Error, Fetched, Resource, Result, SettingsError, Site, SourceCluster as _, Wanted};
+use crate::{Error, Fetched, Resource, Result, SettingsError, Site, SourceCluster as _, Wanted, remote};
 
 /// Where a partition is fetched. The source refuses a fetch in another epoch, after which the logs are compared again.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -364,6 +364,9 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             State::Fetching | State::OutOfRange | State::Ended => {}
         }
         let Range { start: source_start, end: source_end } = source_offsets(copier, replica, route).await?;
+        if source_start >= end.offset && !stream.cursor.borrow().is_confirmed() {
+            check_forks(copier, replica, route, &position).await?;
+        }
         if stream.cursor.borrow_mut().relocate(source_start, source_end, route.skipping.limit(end.offset))? {
             replica.status.borrow_mut().whole_from = source_start;
             if end.stable < end.offset {
@@ -426,6 +429,24 @@ async fn check_epoch<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Rou
         return Ok(());
     }
     Err(Stop::Diverged { offset: fork }.into())
+}
+
+/// Stops a mirror whose records the source has given up, although it has deleted all that could show that.
+async fn check_forks<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route, position: &Position) -> Result<()> {
+    /// Every fork raises the epoch by more.
+    const ELECTIONS_MAX: i32 = 1000;
+    let end = position.end.offset;
+    let Some(last) = position.last.map(|last| last.leader_epoch).or(position.last_epoch) else { return Ok(()) };
+    let may_have_forked = route.epoch.is_some_and(|present| present.saturating_sub(last.0) >= ELECTIONS_MAX);
+    if !may_have_forked || last == LeaderEpoch::NONE || position.log_start >= end {
+        return Ok(());
+    }
+
+    let Running { source, link, .. } = &*copier.run;
+    match remote::fork_after(source, link, route.topic_id, replica.index, last).await? {
+        Some(offset) if offset < end => Err(Stop::Diverged { offset }.into()),
+        _ => Ok(()),
+    }
 }
 
 /// Fails unless a mirror that may lack tombstones in `gap` can be emptied for a new copy.

@@ -66,7 +66,9 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
     let rewind = Rewind { offset, may_be_compacted, open: open.into_iter().collect() };
     if is_returning && has_safeguards {
         let removed = end.offset.max(position.log_start)..position.end.offset;
-        note_given_up(site, replica, removed, rewind.stable_offset()).await?;
+        // The scan shows no transaction whose records are all deleted.
+        let stable = (position.log_start == 0 || rewind.stable_offset() < offset).then(|| rewind.stable_offset());
+        note_given_up(site, replica, removed, stable).await?;
     }
     let is_replaced = replaced_end > rewind.stable_offset().0;
     let empties = is_returning && (starts_over || is_replaced || position.log_start > offset.0);
@@ -85,14 +87,24 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal
 }
 
 /// Lets a later recovery recognise segments that still have these records. `stable` is that of the remaining ones.
-async fn note_given_up(site: &impl Site, replica: &Replica, removed: Range<i64>, stable: KafkaOffset) -> Result<()> {
+async fn note_given_up(
+    site: &impl Site,
+    replica: &Replica,
+    removed: Range<i64>,
+    stable: Option<KafkaOffset>,
+) -> Result<()> {
     let epoch_at = async |offset| -> Result<Option<i32>> {
         let read = Reader(offset..removed.end).next(site, replica).await?.unwrap_or_default();
         Ok(each_batch(&read).next().map(|batch| batch.header.leader_epoch.0))
     };
     let Some(first) = epoch_at(removed.start).await? else { return Ok(()) };
     let epochs = (first, epoch_at(removed.end - 1).await?.unwrap_or(first));
-    let give_up = LinkChange::GiveUp { id: replica.topic_id, partition: replica.index, epochs, stable: stable.0 };
+    let give_up = LinkChange::GiveUp {
+        id: replica.topic_id,
+        partition: replica.index,
+        epochs,
+        stable: stable.map(|stable| stable.0),
+    };
     site.submit(vec![give_up.into()]).await
 }
 

@@ -192,6 +192,7 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
             source_name: shared.name.clone(),
             generation: shared.generation,
             copy_ends,
+            has_stable_ends: true,
             known_settings: shared.settings.clone(),
             hands_back_unmarked: shared.ends_at_cut && image.level >= ClusterLevel::SAFEGUARDS,
         });

@@ -292,11 +292,13 @@ impl<'a> Search<'a> {
 
             let role = roles.get(&topic.name).copied();
             self.check(local, role)?;
+            let copy_ends = copy_ends(local, role);
             candidates.push(Candidate {
                 local,
                 source_name: topic.name.clone(),
                 generation: role.map(|role| role.generation).unwrap_or_default(),
-                copy_ends: copy_ends(local, role).or_else(|| self.known_forks(own_mirror?)),
+                has_stable_ends: copy_ends.is_some(),
+                copy_ends: copy_ends.or_else(|| self.known_forks(own_mirror?)),
                 known_settings: own_mirror.and_then(|mirror| mirror.settings.clone()),
                 hands_back_unmarked: false,
             });

@@ -24,6 +24,7 @@ use thalweg_messages::link::{
 };
 use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, Topic};
 use thalweg_model::selection::Selection;
+use thalweg_protocol::{LeaderEpoch, PartitionIndex};
 
 pub(crate) use self::define::{check_free, put};
 use self::losses::Findings;
@@ -133,6 +134,9 @@ async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkRep
         RemoteRequest::Roles { with_ends } => LinkReply::Roles(serve::roles(&site.image(), with_ends)),
         RemoteRequest::CopiedOffsets { cluster } => serve::copied_offsets(site, &cluster).await?,
         RemoteRequest::CopiedEntries { cluster } => LinkReply::Entries(copied_entries(site, &cluster).await?),
+        RemoteRequest::Fork { topic, partition, epoch } => {
+            serve::fork(site, topic, PartitionIndex(partition), LeaderEpoch(epoch)).await?
+        }
         RemoteRequest::Claim(request) => serve::claim(site, request).await?,
         RemoteRequest::Announce { topics } => serve::note_follower(site, topics).await?,
         RemoteRequest::Fenced { name, link, topics } => serve::fenced_ends(site, &name, link, topics).await,

@@ -6,6 +6,8 @@ use thalweg_messages::link::End;
 
 pub(super) struct Parting {
     pub(super) fork: End,
+    /// The fork's stable offset, if that is known.
+    pub(super) stable: Option<i64>,
     pub(super) own: Range<i64>,
     /// `None` for a partition that only the follower has.
     pub(super) source: Option<Range<i64>>,
@@ -15,7 +17,7 @@ pub(super) struct Parting {
 
 impl Parting {
     pub(super) const fn new(fork: End, own: Range<i64>, source: Option<Range<i64>>) -> Self {
-        Self { fork, own, source, starts_over: false }
+        Self { fork, stable: None, own, source, starts_over: false }
     }
 
     /// Whether the cluster that follows has deleted shared records that the source still has. It gets them back anyway if it has

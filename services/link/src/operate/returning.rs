@@ -7,7 +7,7 @@ use futures::{StreamExt as _, stream};
 use thalweg_client::metadata;
 use thalweg_messages::link::{End, PlannedTopic, TopicGeneration};
 use thalweg_messages::loss::Losses;
-use thalweg_model::metadata::{Link, MirrorPartition, NewMirror, Topic};
+use thalweg_model::metadata::{ClusterLevel, Link, MirrorPartition, NewMirror, Topic};
 use thalweg_protocol::KafkaOffset;
 
 use super::losses::retention;
@@ -28,6 +28,8 @@ pub(super) struct Candidate<'a> {
     pub(super) generation: TopicGeneration,
     /// If it is known: the end of each partition's copy, after which one of the sites has written its own records.
     pub(super) copy_ends: Option<Vec<End>>,
+    /// Those ends have their true stable offsets, and not zero.
+    pub(super) has_stable_ends: bool,
     /// The source's settings that do not replace this cluster's.
     pub(super) known_settings: Option<BTreeMap<String, String>>,
     /// A position that the source lacks was committed here after the switch, perhaps with results that are set aside.
@@ -86,7 +88,7 @@ pub(super) async fn prepare<S: Site>(
                     returns.notes.extend(note_on_table(site, link, candidate.local, &found));
                     let deleted: Vec<_> = found.iter().map(Parting::deleted_at_source).collect();
                     returns.losses.extend(retention::of_follower(site, source, link, candidate.local, &deleted).await);
-                    returns.mirrors.push(mirror_of(&candidate, topic, &found));
+                    returns.mirrors.push(mirror_of(&candidate, topic, &found, site.image().level));
                 }
                 (found, _) => {
                     returns.failed.insert(candidate.local.name.to_string(), found.err().unwrap_or(Error::Moved));
@@ -137,11 +139,17 @@ async fn search<C: SourceCluster>(
     assert!(offset <= own_end && offset <= other.extent.end.0, "the fork at {offset} is beyond a log");
 
     // The open transactions are known only at the end of a copy. For any other fork, the log is read from its start.
-    let stable = copy_end.filter(|end| end.offset == offset).map_or(0, |end| end.stable);
-    Ok(Parting::new(End { offset, stable }, own_offsets, Some(other.extent.start.0..other.extent.end.0)))
+    let stable = copy_end.filter(|end| candidate.has_stable_ends && end.offset == offset).map(|end| end.stable);
+    let fork = End { offset, stable: stable.unwrap_or(0) };
+    Ok(Parting { stable, ..Parting::new(fork, own_offsets, Some(other.extent.start.0..other.extent.end.0)) })
 }
 
-fn mirror_of(candidate: &Candidate<'_>, source: &metadata::Topic, partings: &[Parting]) -> (NewMirror, PlannedTopic) {
+fn mirror_of(
+    candidate: &Candidate<'_>,
+    source: &metadata::Topic,
+    partings: &[Parting],
+    level: ClusterLevel,
+) -> (NewMirror, PlannedTopic) {
     let local = candidate.local;
     let mut planned = PlannedTopic {
         name: local.name.to_string(),
@@ -163,7 +171,7 @@ fn mirror_of(candidate: &Candidate<'_>, source: &metadata::Topic, partings: &[Pa
     // Any other topic may take a record before it becomes a mirror.
     let is_still = local.fence.is_some();
     for (parting, index) in partings.iter().zip(0..) {
-        let Parting { fork, own, source, starts_over } = parting;
+        let Parting { fork, stable, own, source, starts_over } = parting;
         planned.offsets += parting.offsets_to_copy();
         if fork.offset < own.end {
             planned.beyond.push((index, fork.offset, own.end));
@@ -175,6 +183,7 @@ fn mirror_of(candidate: &Candidate<'_>, source: &metadata::Topic, partings: &[Pa
             may_skip_to: source_end.unwrap_or(-1),
             recopy_end: source_end.filter(|_| is_being_recopied),
             end: *fork,
+            kept_stable: stable.filter(|_| level >= ClusterLevel::SAFEGUARDS),
             starts_over: *starts_over,
             keeps_all: is_still && fork.offset == own.end,
             ..MirrorPartition::default()

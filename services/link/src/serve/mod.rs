@@ -6,7 +6,8 @@ mod relay;
 use std::collections::BTreeSet;
 
 use thalweg_messages::link::{ClaimRequest, Cut, CutStep, FencedEnds, LinkReply, Mirrored, Role, Roles, Stage};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Fence, LinkChange, Topic};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Fence, LinkChange, Topic};
+use thalweg_protocol::{LeaderEpoch, PartitionIndex};
 use thalweg_service::cut::ask;
 use uuid::Uuid;
 
@@ -69,6 +70,20 @@ pub(crate) async fn note_follower(site: &impl Site, topics: Vec<Uuid>) -> Result
     let known: BTreeSet<Uuid> = topics.into_iter().filter(|id| image.topic_by_id(*id).is_some()).collect();
     site.submit(vec![LinkChange::Announce { topics: known.into_iter().collect() }.into()]).await?;
     Ok(LinkReply::Roles(roles(&site.image(), false)))
+}
+
+/// The end of the records that a log with this last epoch can share with the partition's present history.
+pub(crate) async fn fork(
+    site: &impl Site,
+    topic: Uuid,
+    index: PartitionIndex,
+    epoch: LeaderEpoch,
+) -> Result<LinkReply> {
+    // This node may not have heard of the fork yet.
+    site.submit(vec![Command::nothing()]).await?;
+    let image = site.image();
+    let info = image.topic_by_id(topic).and_then(|topic| topic.partition(index));
+    Ok(LinkReply::Fork(info.and_then(|info| info.forks.position_limit(epoch)).map(|offset| offset.0)))
 }
 
 /// Lifts the fences of these topics, regardless of their owners. Returns the names of the changed topics.

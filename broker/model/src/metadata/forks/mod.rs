@@ -602,7 +602,7 @@ fn fork_between(before: Option<&Arc<Topic>>, after: &Topic) -> Option<TopicFork>
             let mirror = if cause == ForkCause::Failback { old } else { new };
             for (index, partition) in (0..).map(PartitionIndex).zip(&mirror.partitions) {
                 let stable =
-                    if cause == ForkCause::Failback { partition.shared_stable() } else { Some(partition.end.stable) };
+                    if cause == ForkCause::Failback { partition.kept_stable } else { Some(partition.end.stable) };
                 offsets.insert(index, KafkaOffset(partition.end.offset));
                 stables.extend(stable.map(|stable| (index, KafkaOffset(stable))));
             }

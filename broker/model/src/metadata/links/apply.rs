@@ -80,7 +80,7 @@ impl ClusterImage {
             LinkChange::GiveUp { id, partition, epochs, stable } => {
                 self.change_mirrored(id, partition, |_, partition| {
                     partition.given_up_epochs.get_or_insert(epochs);
-                    partition.kept_stable.get_or_insert(stable);
+                    partition.kept_stable = partition.kept_stable.or(stable);
                 })
             }
             LinkChange::Resume { id, source_ends } => {

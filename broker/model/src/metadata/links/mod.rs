@@ -175,18 +175,16 @@ pub struct MirrorPartition {
     /// The leader epochs of the first and the last record that its return removes. Needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub given_up_epochs: Option<(i32, i32)>,
-    /// The last stable offset of the log that its return leaves. Needs cluster level 7.
+    /// While returning: no transaction that is open at the end of the shared records began before this offset. Unlike
+    /// that in `end`, it is `None` and not zero if it is unknown. Needs cluster level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_stable: Option<i64>,
 }
 
 impl MirrorPartition {
-    /// While returning: no transaction that is open at the end of the shared records began before this offset. `None`
-    /// if that is unknown.
-    pub fn shared_stable(&self) -> Option<i64> {
-        // The plan has zero where it does not know the open transactions.
-        let planned = (self.end.stable > 0).then_some(self.end.stable);
-        planned.into_iter().chain(self.kept_stable).min()
+    /// False for a partition that only this site has, after a failback.
+    pub const fn is_fetched(&self) -> bool {
+        self.may_skip_to >= 0
     }
 
     /// Whether a copy up to `end` lacks records that its source had when the copy began, or keys that the source has
@@ -362,8 +360,8 @@ pub enum LinkChange {
         id: Uuid,
         partition: i32,
         epochs: (i32, i32),
-        /// Becomes [`MirrorPartition::kept_stable`].
-        stable: i64,
+        /// Becomes [`MirrorPartition::kept_stable`], unless that is known.
+        stable: Option<i64>,
     },
     /// Lets the link copy these deleted topics again. Needs cluster level 7.
     Readmit {

@@ -18,6 +18,7 @@ pub(crate) const fn operation(request: &LinkRequest) -> Operation {
             RemoteRequest::Offer(_)
             | RemoteRequest::Cut { .. }
             | RemoteRequest::CopiedOffsets { .. }
+            | RemoteRequest::Fork { .. }
             | RemoteRequest::CopiedEntries { .. }
             | RemoteRequest::Announce { .. },
         )

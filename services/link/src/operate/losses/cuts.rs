@@ -57,8 +57,7 @@ pub(in crate::operate) fn of_first_copy(seen: &Seen<'_>) -> Option<Loss> {
 /// For a mirror of a link without cuts: a new leader does not know its lag yet, so the mirror may be far behind.
 pub(in crate::operate) fn of_unknown_lag(seen: &Seen<'_>) -> Option<Loss> {
     let mut partitions = seen.mirror.partitions.iter().zip(&seen.status.partitions);
-    // A partition that only this site has is never fetched.
-    let (_, status) = partitions.find(|(known, status)| known.may_skip_to >= 0 && !status.has_known_lag())?;
+    let (_, status) = partitions.find(|(known, status)| known.is_fetched() && !status.has_known_lag())?;
 
     let partition = status.partition;
     let detail = format!("the lag of partition {partition} is unknown, because its leader is new");

@@ -272,10 +272,11 @@ async fn reported_lags(site: &impl Site, link: &Arc<Link>) -> BTreeMap<String, M
     let mut lags = BTreeMap::new();
     for seen in view.mirrors().filter(|seen| seen.mirror.stage.is_copying()) {
         let since_start_ms = seen.mirror.began_ms.map(|began_ms| age_ms(began_ms, site.date_ms()));
-        let stale = seen.status.partitions.iter().find(|status| status.may_be_stale(view.status.silent_ms));
-        let hold = stale.map(|status| CutHold {
+        let mut partitions = seen.mirror.partitions.iter().zip(&seen.status.partitions);
+        let stale = partitions.find(|(known, status)| known.is_fetched() && status.may_be_stale(view.status.silent_ms));
+        let hold = stale.map(|(_, status)| CutHold {
             topic: seen.status.name.clone(),
-            reason: "its link lags far behind".to_owned(),
+            reason: "its link lags far behind, or by an unknown time".to_owned(),
             for_ms: status.lag_ms,
         });
         let cut = MirrorCut { age_ms: seen.lag_ms().or(since_start_ms), hold, ..MirrorCut::default() };

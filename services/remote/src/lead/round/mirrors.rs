@@ -1,11 +1,11 @@
 //! Moves mirrors to the newest cut of their source that has arrived. Their own ends have transactions in part, because
 //! a link copies each partition at its own pace.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use thalweg_messages::link::{Bounds, Cut, CutKind, CutStep, Progress, STALE_LAG_MS, Stage};
+use thalweg_messages::link::{Bounds, Cut, CutKind, CutStep, PartitionStatus, Progress, STALE_LAG_MS, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, MirrorPartition, Topic};
 use thalweg_raft_types::GroupId;
 use thalweg_service::cluster::Cluster;
@@ -74,30 +74,55 @@ pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft)
     }
 }
 
-/// The mirrors' partitions that may be far behind the link's others, by topic and index.
-async fn lagging_partitions(cluster: &impl Cluster, draft: &Draft, link: &Link) -> BTreeSet<(String, i32)> {
-    let ask = |node: &i32| unless(cluster.sleep(READ_TIME_MAX), cluster.link_progress(*node, &link.spec.name));
-    let answers = join_all(draft.nodes.iter().map(ask)).await;
-    let reports: Vec<Progress> = answers.into_iter().filter_map(|answer| answer?.ok()).collect();
-    let heard_ms = reports.iter().filter_map(|report| report.heard_ms).max();
-    let silent_ms = heard_ms.map(|heard_ms| cluster.date_ms().saturating_sub(heard_ms).max(0).unsigned_abs());
+/// The partitions that may be far behind the link's others. A new leader gets some time to learn its lag.
+async fn lagging_partitions(cluster: &impl Cluster, draft: &Draft, link: &Link) -> BTreeSet<GroupId> {
+    let deadline = cluster.now() + ARRIVAL_TIME_MAX;
+    loop {
+        let ask = |node: &i32| unless(cluster.sleep(READ_TIME_MAX), cluster.link_progress(*node, &link.spec.name));
+        let answers = join_all(draft.nodes.iter().map(ask)).await;
+        let reports: Vec<Progress> = answers.into_iter().filter_map(|answer| answer?.ok()).collect();
+        let heard_ms = reports.iter().filter_map(|report| report.heard_ms).max();
+        let silent_ms = heard_ms.map(|heard_ms| cluster.date_ms().saturating_sub(heard_ms).max(0).unsigned_abs());
 
-    let mut lagging = BTreeSet::new();
-    for (topic, partitions) in reports.iter().flat_map(|report| &report.partitions) {
-        let stale = partitions.iter().filter(|status| status.may_be_stale(silent_ms));
-        lagging.extend(stale.map(|status| (topic.clone(), status.partition)));
+        let statuses = fetched_partitions(draft, link, &reports);
+        if statuses.values().all(|status| status.is_some_and(PartitionStatus::has_known_lag))
+            || cluster.now() >= deadline
+        {
+            let lagging =
+                statuses.iter().filter(|(_, status)| status.is_none_or(|status| status.may_be_stale(silent_ms)));
+            return lagging.map(|(group, _)| *group).collect();
+        }
+        cluster.sleep(RETRY_MIN).await;
     }
-    lagging
+}
+
+/// The draft's partitions that the link copies, each with its leader's report.
+fn fetched_partitions<'a>(
+    draft: &Draft,
+    link: &Link,
+    reports: &'a [Progress],
+) -> BTreeMap<GroupId, Option<&'a PartitionStatus>> {
+    let mut statuses = BTreeMap::new();
+    for (topic, mirror) in draft.image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage.is_copying()) {
+        let reported = reports.iter().filter_map(|report| report.partitions.get(&*topic.name)).flatten();
+        let reported: BTreeMap<i32, &PartitionStatus> = reported.map(|status| (status.partition, status)).collect();
+        for (index, (info, known)) in (0..).zip(topic.partitions.iter().zip(&mirror.partitions)) {
+            if known.is_fetched() && known.stop.is_none() && draft.wanted.contains_key(&info.group) {
+                statuses.insert(info.group, reported.get(&index).copied());
+            }
+        }
+    }
+    statuses
 }
 
 /// A link without cuts holds nothing back, so groups go on beside a stopped or lagging partition that may have their
 /// results.
-fn mark_without_cut(draft: &mut Draft, link: &Link, lagging: &BTreeSet<(String, i32)>) {
+fn mark_without_cut(draft: &mut Draft, link: &Link, lagging: &BTreeSet<GroupId>) {
     for (topic, mirror) in draft.image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage != Stage::Promoted) {
         draft.loose.insert(topic.name.to_string());
-        for (index, (info, known)) in (0..).zip(topic.partitions.iter().zip(&mirror.partitions)) {
+        for (info, known) in topic.partitions.iter().zip(&mirror.partitions) {
             let Some(wanted) = draft.wanted.get_mut(&info.group) else { continue };
-            let is_lagging = lagging.contains(&(topic.name.to_string(), index));
+            let is_lagging = lagging.contains(&info.group);
             let lag = is_lagging.then(|| "its link lags by over two minutes, or by an unknown time".to_owned());
             if let Some(reason) = incompleteness(mirror.stage, known, wanted.bounds.end.offset).or(lag) {
                 wanted.stale = Some(Stale { as_of_ms: None, reason });
