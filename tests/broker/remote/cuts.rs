@@ -268,7 +268,6 @@ fn a_stopped_mirror_of_a_source_without_cuts_makes_the_next_sites_cut_partial() 
 
     stop_results(&first, &mut middle_node);
     middle.says("link status", "results-0: stopped");
-    last.await_cut();
     lacks_results_until_resumed(&last_node, &last, &[&middle, &last]);
 }
 
@@ -285,7 +284,8 @@ fn a_chain_from_a_source_without_cuts_may_split_transactions_at_each_site() {
 
     for site in [&middle, &last] {
         site.says("topic list", "wide");
-        site.says("backup create nightly", "nightly");
+        // A backup is partial until the links know their lags.
+        eventually(|| site.try_run("backup create nightly").inspect_err(|_| _ = site.try_run("backup delete nightly")));
         site.refuses("topic restore wide --as saved", "takes no cuts");
     }
 }

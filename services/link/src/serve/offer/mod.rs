@@ -273,7 +273,10 @@ async fn reported_lags(site: &impl Site, link: &Arc<Link>) -> BTreeMap<String, M
     for seen in view.mirrors().filter(|seen| seen.mirror.stage.is_copying()) {
         let since_start_ms = seen.mirror.began_ms.map(|began_ms| age_ms(began_ms, site.date_ms()));
         let mut partitions = seen.mirror.partitions.iter().zip(&seen.status.partitions);
-        let stale = partitions.find(|(known, status)| known.is_fetched() && status.may_be_stale(view.status.silent_ms));
+        let stale = partitions.find(|(known, status)| {
+            let is_copied = known.is_fetched() && known.stop.is_none();
+            is_copied && status.may_be_stale(view.status.silent_ms)
+        });
         let hold = stale.map(|(_, status)| CutHold {
             topic: seen.status.name.clone(),
             reason: "its link lags far behind, or by an unknown time".to_owned(),
