@@ -35,6 +35,12 @@ const SHA_256: i8 = 1;
 const POLICY_VIOLATION: i16 = 44;
 
 #[test]
+#[should_panic = "hold their core"]
+fn a_recurring_long_step_fails_these_tests() {
+    assert_short_steps(|| LongSteps::from([("fetch".to_owned(), 1.0)]));
+}
+
+#[test]
 fn many_rules_and_users_never_hold_the_core() {
     assert_short_steps(|| administer_rules(5000));
     assert_short_steps(|| administer_users(3000));

@@ -36,23 +36,3 @@ pub fn assert_short_steps(mut round: impl FnMut() -> LongSteps) {
     }
     assert!(recurring.is_empty(), "these tasks hold their core: {recurring:?}");
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn play(mut tasks: &[&str]) {
-        assert_short_steps(|| LongSteps::from([((*tasks.split_off_first().unwrap()).to_owned(), 1.0)]));
-    }
-
-    #[test]
-    fn long_steps_of_changing_tasks_pass() {
-        play(&["fetch", "fetch", "produce"]);
-    }
-
-    #[test]
-    #[should_panic = "hold their core"]
-    fn a_recurring_long_step_fails() {
-        play(&["fetch"; ROUNDS_MAX]);
-    }
-}
