@@ -182,16 +182,21 @@ fn a_table_says_what_compaction_has_removed_during_its_pause() {
 
         site.run(&format!("topic alter {mode} --set thalweg.table.mode=none"));
         let paused = await_table(&site, mode, |table| table.state == TableState::Paused);
+        let tombstone = rdkafka::producer::FutureRecord::<str, str>::to(mode).key("0");
+        futures::executor::block_on(site.producer(&[]).send(tombstone, None)).unwrap();
         eventually(|| {
             site.write(mode, &numbers(1..2));
             let (_, end) = site.bounds(mode, 0).unwrap();
-            (end - site.read(mode, 0).len() as i64 > 1).then_some(()).ok_or_else(|| format!("{paused:?}"))
+            let values = site.read(mode, 0);
+            let is_compacted = end - values.len() as i64 > 3 && values.iter().all(|value| value == "1");
+            is_compacted.then_some(()).ok_or_else(|| format!("{paused:?}"))
         });
         site.run(&format!("topic alter {mode} --set thalweg.table.mode={mode}"));
     }
 
     await_table(&site, "append", |table| table.missed_offsets > 1);
     site.says("table describe upsert", "perhaps with tombstones");
+    await_rows(&site, "upsert", 1);
 }
 
 #[test]

@@ -25,7 +25,11 @@ pub(super) fn may_have_fields(bytes: &[u8]) -> bool {
     // The rest need not be valid UTF-8.
     let text = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
     let is_padding = |character: char| character.is_whitespace() || matches!(character, '"' | '\u{feff}');
-    text.trim_start_matches(is_padding).starts_with(['{', '['])
+    let content = text.trim_start_matches(is_padding);
+
+    // In a JSON string, an escape may stand for padding or for the bracket itself.
+    let is_escaped = text.trim_start().starts_with('"') && content.starts_with('\\');
+    is_escaped || content.starts_with(['{', '['])
 }
 
 impl<'a> Projection<'a> {
@@ -96,6 +100,12 @@ impl<'a> Projection<'a> {
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_document_in_a_json_string_may_have_fields_behind_any_escape() {
+        let texts = [r#""\n{\"card\": 1}""#, r#""\"{\\\"card\\\": 1}\"""#, r#""\u007b""#, r#""plain""#, r"\plain"];
+        assert_eq!(texts.map(|text| may_have_fields(text.as_bytes())), [true, true, true, false, false]);
+    }
 
     #[test]
     fn json_is_recognised_in_any_encoding_of_its_values() {

@@ -31,6 +31,8 @@ struct Flags {
     was_paused: bool,
     /// The topic's `thalweg.table.erase.ms` and `thalweg.table.snapshot.retention.ms`, which outlast it.
     upkeep_ms: Option<[i64; 2]>,
+    /// Unlike its date, this outlasts a fork.
+    has_reached_cut: bool,
     is_detached: bool,
     /// The recoveries of the cluster's metadata that the table has seen.
     recoveries: u32,
