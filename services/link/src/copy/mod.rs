@@ -35,11 +35,11 @@ use self::fetcher::{Budget, Fetchers};
 pub(crate) use self::follow::is_purged;
 use self::lag::Lag;
 pub(crate) use self::scan::{Scan, marker_of};
-use crate::fork::{self, Side};
+use crate::fork::{self, Log as _, Side};
 use crate::life::is_other_topic;
 use crate::limits::{RETRY_MAX, RETRY_MIN, SOURCE_LEADERS_INTERVAL, SUPERVISION_INTERVAL};
 use crate::node::Running;
-use crate::{Error, Result, Share, Site, SourceCluster as _};
+use crate::{Error, Result, Share, Site, SourceCluster as _, remote};
 
 pub(crate) struct Copier<S: Site> {
     run: Rc<Running<S>>,
@@ -275,7 +275,7 @@ impl<S: Site> Copier<S> {
             && let Some(noticed) = stop.lost_from()
         {
             replica.status.borrow_mut().confirmed_epoch = None;
-            let fork = match self.find_fork(replica, KafkaOffset(noticed)).await {
+            let fork = match self.find_fork(replica, route, KafkaOffset(noticed)).await {
                 Ok(fork) => fork,
                 Err(error) if self.would_notice_again(replica, route).await => return Err(error),
                 Err(_) => KafkaOffset(noticed),
@@ -297,7 +297,7 @@ impl<S: Site> Copier<S> {
         position.is_ok_and(|position| !cursor::Cursor::new(position.end.offset, position.last).is_confirmed())
     }
 
-    async fn find_fork(&self, replica: &Replica, noticed: KafkaOffset) -> Result<KafkaOffset> {
+    async fn find_fork(&self, replica: &Replica, route: &follow::Route, noticed: KafkaOffset) -> Result<KafkaOffset> {
         let Running { site, source, link, .. } = &*self.run;
         let source_name = link.source_name(&replica.topic);
         let own = site.own();
@@ -306,7 +306,18 @@ impl<S: Site> Copier<S> {
 
         let mirror = ours.log(&replica.topic, replica.index as usize).ok_or(Error::Moved)?;
         let original = theirs.log(source_name, replica.index as usize).ok_or(Error::Moved)?;
-        fork::find(&mirror, &original, Some(noticed)).await
+        let found = fork::find(&mirror, &original, Some(noticed)).await?;
+        let own_extent = mirror.extent();
+        if found > original.extent().start || found <= own_extent.start {
+            return Ok(found);
+        }
+
+        // The source has deleted the records before it, so the fork may be lower. In doubt, nothing is shared.
+        let recorded = match mirror.batch_at(own_extent.end.plus(-1)).await? {
+            Some(last) => remote::fork_after(source, link, route.topic_id, replica.index, last.leader_epoch).await?,
+            None => None,
+        };
+        Ok(recorded.map_or(own_extent.start, |recorded| found.min(KafkaOffset(recorded))))
     }
 
     async fn stop(&self, replica: &Replica, stop: &Stop) -> Result<()> {
