@@ -7,7 +7,7 @@ use futures::{StreamExt as _, stream};
 use thalweg_client::metadata;
 use thalweg_messages::link::{End, PlannedTopic, TopicGeneration};
 use thalweg_messages::loss::Losses;
-use thalweg_model::metadata::{ClusterLevel, Link, MirrorPartition, NewMirror, Topic};
+use thalweg_model::metadata::{ClusterLevel, ForkCause, Link, MirrorPartition, NewMirror, Topic};
 use thalweg_protocol::KafkaOffset;
 
 use super::losses::retention;
@@ -135,7 +135,13 @@ async fn search<C: SourceCluster>(
 
     let other = theirs.log(&candidate.source_name, index).ok_or_else(|| leaderless("at its source"))?;
     let copy_end = candidate.copy_ends.as_ref().map(|ends| ends.get(index).copied().unwrap_or_default());
-    let offset = fork::find(&own, &other, copy_end.map(|end| KafkaOffset(end.offset))).await?.0;
+    let mut offset = fork::find(&own, &other, copy_end.map(|end| KafkaOffset(end.offset))).await?.0;
+    if offset <= other.extent.start.0 {
+        // The other site has deleted the records that could show whether it has copied a recovery of this one.
+        let forks = candidate.local.partitions.get(index).into_iter().flat_map(|info| info.forks.iter());
+        let recoveries = forks.filter(|fork| fork.cause == ForkCause::Recovery);
+        offset = recoveries.map(|fork| fork.offset.max(own.extent.start).0).fold(offset, i64::min);
+    }
     assert!(offset <= own_end && offset <= other.extent.end.0, "the fork at {offset} is beyond a log");
 
     // The open transactions are known only at the end of a copy. For any other fork, the log is read from its start.
