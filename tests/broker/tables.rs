@@ -196,7 +196,14 @@ fn a_table_says_what_compaction_has_removed_during_its_pause() {
 
     await_table(&site, "append", |table| table.missed_offsets > 1);
     site.says("table describe upsert", "perhaps with tombstones");
-    await_rows(&site, "upsert", 1);
+
+    // A later setting says nothing about the tombstones that are gone.
+    site.run("topic alter upsert --set delete.retention.ms=86400000");
+    site.write("append", &numbers(20..21));
+    let rows = await_table(&site, "append", |table| table.state == TableState::Following).size.rows;
+    site.write("append", &numbers(21..22));
+    await_table(&site, "append", |table| table.size.rows > rows);
+    site.says("table describe upsert", "perhaps with tombstones");
 }
 
 #[test]

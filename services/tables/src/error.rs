@@ -25,6 +25,11 @@ pub enum Error {
     #[error("the keys and offsets of this node's tables need more than thalweg.tables.memory.bytes ({0})")]
     Memory(usize),
     #[error(
+        "compaction has removed records that the table had not read, perhaps with tombstones: \
+         `thalweg table drop {0}` lets a new one begin"
+    )]
+    Compacted(String),
+    #[error(
         "a link or a restore has brought another cluster's records, and does not copy the schemas: set \
          thalweg.table.values=bytes, or let the link mirror `_schemas`; if this registry has the source's ids, set thalweg.table.trust.registry=true"
     )]

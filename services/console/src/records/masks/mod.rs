@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::set_aside;
-use thalweg_messages::table::KEY_FIELD;
+use thalweg_messages::table::{KEY_FIELD, TableMode};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_schema::OPAQUE_MEMBER;
@@ -49,6 +49,12 @@ fn letters(name: &str) -> String {
 /// Whether the console hides one of these fields in the topic's records. `None` stands for all fields.
 pub fn masks_any(config: &Config, image: &ClusterImage, topic: &str, fields: Option<&BTreeSet<String>>) -> bool {
     let masks = Masks::of_topic(config, image, topic);
+
+    // Such a table's row is the member `after` of a change event, which no list names.
+    let is_upsert = image.tables.named.get(topic).is_some_and(|table| table.mode == TableMode::Upsert);
+    if is_upsert && masks.is_named_in("after") {
+        return true;
+    }
     fields.map_or(!masks.is_empty(), |fields| {
         !masks.is_empty() && fields.iter().any(|field| masks.hides(if field == KEY_FIELD { "key" } else { field }))
     })

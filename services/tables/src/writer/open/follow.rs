@@ -20,13 +20,6 @@ use crate::{Error, Result, Site};
 
 const EARLIER_TOPICS_MAX: usize = 8;
 
-/// The outcome of reading towards a target.
-struct Read {
-    is_finished: bool,
-    /// The number of offsets whose records compaction has removed.
-    compacted: u64,
-}
-
 impl OpenTable {
     /// Returns whether the table has reached the target.
     pub(super) async fn follow(
@@ -79,14 +72,19 @@ impl OpenTable {
 
         if has_news {
             let has_schemas = self.has_schemas(site, table, config).await?;
-            let read = self.read_on(attempt, table, target, has_schemas, overdue_ms).await?;
-            if read.compacted > 0 && table.mode == TableMode::Append {
-                self.note_compaction(attempt, read.compacted);
-            } else if read.compacted > 0 && self.may_lack_tombstones(attempt, table, topic, config) {
-                self.start_over(attempt, target, read.compacted).await?;
-                self.read_on(attempt, table, target, has_schemas, overdue_ms).await?;
+            if table.mode == TableMode::Upsert && self.index.is_none() {
+                self.index = Some(self.read_index(attempt).await?);
             }
-            if !read.is_finished {
+            let mut ingest = Ingest::new(attempt, table, target, self, has_schemas);
+            let is_finished = ingest.run(overdue_ms).await?;
+
+            let compacted = ingest.compacted;
+            if compacted > 0 && table.mode == TableMode::Append {
+                self.note_compaction(attempt, compacted);
+            } else if compacted > 0 && self.may_lack_tombstones(attempt, table, topic, config) {
+                return Err(Error::Compacted(table.name.clone()));
+            }
+            if !is_finished {
                 return Ok(false);
             }
             self.index.as_mut().map(KeyIndex::settle).transpose()?;
@@ -96,23 +94,6 @@ impl OpenTable {
         self.progress.as_of_ms = Some(target.taken_ms);
         self.progress.held_since_ms = target.taken_ms;
         Ok(true)
-    }
-
-    /// Adds the records from the table's ends on.
-    async fn read_on(
-        &mut self,
-        attempt: &Attempt<impl Site>,
-        table: &Table,
-        target: &TableTarget,
-        has_schemas: bool,
-        overdue_ms: i64,
-    ) -> Result<Read> {
-        if table.mode == TableMode::Upsert && self.index.is_none() {
-            self.index = Some(self.read_index(attempt).await?);
-        }
-        let mut ingest = Ingest::new(attempt, table, target, self, has_schemas);
-        let is_finished = ingest.run(overdue_ms).await?;
-        Ok(Read { is_finished, compacted: ingest.compacted })
     }
 
     /// Whether values are decoded. A list of fields has no use for their bytes.
@@ -156,26 +137,6 @@ impl OpenTable {
 
         // Without a cut, it has just read the whole topic.
         self.progress.as_of_ms.is_some() && !is_of_source
-    }
-
-    /// Removes the rows of all offsets that the topic has. No tag keeps them, because they may have erased keys.
-    async fn start_over(&mut self, attempt: &Attempt<impl Site>, target: &TableTarget, compacted: u64) -> Result<()> {
-        let starts: Vec<i64> = target.bounds.iter().map(|bounds| bounds.start).collect();
-        let lowest = starts.iter().copied().min().unwrap_or(0);
-        self.index = None;
-        for content in [&mut self.rows, &mut self.errors] {
-            content.kill_from(attempt, &starts, lowest).await?;
-        }
-
-        self.progress.ends = starts.into_iter().map(End::at).collect();
-        let text = "Compaction had removed unread records, perhaps with tombstones, so the table read its topic again.";
-        self.note(attempt, text.to_owned());
-        if target.bounds.iter().any(|bounds| bounds.start > 0) {
-            self.progress.missed_offsets += compacted;
-            let text = "The rows of expired records stay, even if a missed tombstone had deleted their keys.";
-            self.note(attempt, text.to_owned());
-        }
-        Ok(())
     }
 
     async fn read_index(&mut self, attempt: &Attempt<impl Site>) -> Result<KeyIndex> {
